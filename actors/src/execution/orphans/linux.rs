@@ -81,7 +81,7 @@ impl Orphans {
         self.spared.push(child);
     }
 
-    /// Returns the processes of a lease that go on although its test has ended. Those that end within [`ENDING`] do not
+    /// Returns the processes of a lease that go on although its test has ended. Those that end within 100 ms do not
     /// count. Costs one system call when there are none. Call it before the test's group is killed.
     pub fn left_by(&self, lease: LeaseId) -> Vec<LeftBehind> {
         let is_spared = |pid: &Pid| self.spared.contains(pid);
