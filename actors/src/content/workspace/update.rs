@@ -162,3 +162,10 @@ impl Workspace {
         }
     }
 }
+
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        // Closing is not enough: a child that is being spawned has the file open, too.
+        let _ = self.lock.unlock();
+    }
+}
