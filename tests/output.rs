@@ -115,3 +115,21 @@ fn the_bar_lets_no_test_control_the_terminal() {
     assert!(out.contains(r#""mjsunit/\u{1b}[2Jname""#) && out.contains("one\\x1b[?1049h"), "{out:?}");
     assert!(!out.contains("\x1b[2J") && !out.contains("\x1b[?1049h"), "{out:?}");
 }
+
+/// Regression: in long output that is not ASCII, a long match of a pattern with `\b` was missed, and the test passed.
+#[test]
+fn a_match_that_may_be_too_long_to_be_found_is_no_pass() {
+    let tree = Fixture::new();
+    tree.file("test/own/a.sh", "echo é BEGIN; seq 50000; echo ERROR");
+    for (pattern, code) in [(r"(?s)\bBEGIN\b.*ERROR", 1), (r"\bBEGIN\b.*ERROR", 0)] {
+        let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n[judge]\nstdout-not";
+        tree.file("test/own/suite.toml", format!("{suite} = '{pattern}'\n"));
+        let ran = tree.run(&["own", "--max-output=1000"]);
+        assert_eq!(
+            (ran.code(), ran.stdout().contains("needs all of it")),
+            (Some(code), code == 1),
+            "{}",
+            ran.all()
+        );
+    }
+}

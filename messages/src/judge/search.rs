@@ -165,6 +165,9 @@ impl Search {
     fn finish(&mut self, end: u64) {
         if let Some(window) = self.window.as_mut().filter(|_| self.status == Status::Open) {
             let found = window.finish();
+            if window.may_have_missed() {
+                self.status = Status::Unreadable;
+            }
             self.found(found, end);
         } else if self.status == Status::Open {
             let last = self.automaton.next_eoi_state(&mut self.cache, self.state);

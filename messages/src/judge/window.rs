@@ -2,6 +2,7 @@
 //! read: they know word boundaries (`\b`) only between ASCII characters.
 
 use regex::{Regex, RegexBuilder};
+use regex_syntax::hir::{Class, Hir, HirKind};
 
 /// Number of bytes that are kept before the end of a match.
 pub(super) const BEFORE: usize = 64 << 10;
@@ -20,6 +21,11 @@ pub(super) struct WindowSearch {
     from: usize,
     /// The number of bytes of it that were searched already.
     searched: usize,
+    /// For each ASCII character, whether a match can contain it; `None` if every match is short anyway.
+    alphabet: Option<[bool; 128]>,
+    /// The number of bytes since the last one that no match can contain, and whether that ever reached [`BEFORE`].
+    stretch: usize,
+    may_have_missed: bool,
 }
 
 impl WindowSearch {
@@ -29,12 +35,39 @@ impl WindowSearch {
         let mut regex = RegexBuilder::new(pattern);
         let regex = regex.multi_line(multi_line).size_limit(MAX_COMPILED_BYTES).build().ok()?;
         let from = if whole { 0 } else { boundary(text, 1) };
-        Some(Self { regex, text: text.to_owned(), from, searched: 0 })
+        let parsed = regex_syntax::parse(pattern).ok()?;
+        let is_short = parsed.properties().maximum_len().is_some_and(|most| most < BEFORE - AFTER);
+        let alphabet = (!is_short).then(|| std::array::from_fn(|byte| can_contain(&parsed, byte as u8)));
+        let mut search = Self {
+            regex,
+            text: text.to_owned(),
+            from,
+            searched: 0,
+            alphabet,
+            stretch: 0,
+            may_have_missed: false,
+        };
+        search.measure(text);
+        Some(search)
+    }
+
+    /// Whether the text had room for a match that is too long to be found.
+    pub(super) fn may_have_missed(&self) -> bool {
+        self.may_have_missed
+    }
+
+    fn measure(&mut self, piece: &str) {
+        let Some(alphabet) = &self.alphabet else { return };
+        for byte in piece.bytes() {
+            self.stretch = if alphabet.get(usize::from(byte)) == Some(&false) { 0 } else { self.stretch + 1 };
+            self.may_have_missed |= self.stretch >= BEFORE - AFTER;
+        }
     }
 
     /// Takes the next piece of the text. Returns the first match as soon as it is known: the text around it, and where in
     /// that it ends.
     pub(super) fn read(&mut self, piece: &str) -> Option<(String, usize)> {
+        self.measure(piece);
         self.text.push_str(piece);
         if self.text.len() < self.searched + BEFORE {
             return None;
@@ -68,6 +101,20 @@ impl WindowSearch {
         }
         let start = boundary(&self.text, end.saturating_sub(BEFORE).min(found.start()));
         Ok((self.text[start..boundary(&self.text, end + AFTER)].to_owned(), end - start))
+    }
+}
+
+/// Whether a match of a pattern can contain this ASCII character.
+fn can_contain(pattern: &Hir, byte: u8) -> bool {
+    match pattern.kind() {
+        HirKind::Literal(literal) => literal.0.contains(&byte),
+        HirKind::Class(Class::Unicode(class)) => {
+            class.iter().any(|range| (range.start()..=range.end()).contains(&byte.into()))
+        }
+        HirKind::Class(Class::Bytes(class)) => {
+            class.iter().any(|range| (range.start()..=range.end()).contains(&byte))
+        }
+        other => other.subs().iter().any(|part| can_contain(part, byte)),
     }
 }
 
