@@ -318,3 +318,21 @@ fn tests_of_own_suites_see_the_callers_language_and_v8s_see_english() {
     says(&run(Some("de_DE.UTF-8"), &["own", "mjsunit"]), 1, &["own de_DE.UTF-8 C.", "v8 en_US.UTF-8."]);
     says(&run(None, &["own", "mjsunit"]), 1, &["own  C.", "v8 en_US.UTF-8."]);
 }
+
+/// Regression: the tests behind such links were left out in silence.
+#[test]
+fn a_broken_link_to_a_directory_is_an_error_in_every_kind_of_suite() {
+    let tree = own(&[("a", "")]);
+    tree.test("a", "");
+    for (suite, link) in [("mjsunit", "more"), ("own", "v1.2")] {
+        symlink("nowhere", tree.path(&format!("test/{suite}/{link}"))).unwrap();
+        says(&tree.run(&[suite]), 5, &[link, "broken link"]);
+    }
+}
+
+#[test]
+fn a_hidden_directory_has_tests_only_if_a_pattern_names_it() {
+    let tree = own(&[("a", ""), (".named/b", ""), (".other/c", "")]);
+    tree.file("test/own/suite.toml", FILES.replace("'**/*.sh'", "['**/*.sh', '.named/*.sh']"));
+    assert_eq!(tree.run(&["own", "--list"]).stdout(), "own/a (default)\nown/.named/b (default)\n");
+}

@@ -88,8 +88,9 @@ impl CustomPrepared {
         let Source::File(path) = &test.source else { return Ok(prepared) };
         let cannot = |error| format!("cannot read {}: {error}", path.display());
         if config.directives.is_none() && !config.judge.test262 {
-            // A program that is given a pipe would wait for its deadline.
-            regular(path).map_err(cannot)?;
+            // A program that is given a pipe would wait for its deadline. One that cannot open its file would fail, which
+            // may be just what is expected.
+            regular(path).and_then(|_| std::fs::File::open(path)).map_err(cannot)?;
             return Ok(prepared);
         }
         let source = read(path).map_err(cannot)?;

@@ -132,8 +132,7 @@ impl TestListing<'_> {
             }
             if !include.is_match(path) {
                 // By its name, the link was to a directory, and all tests in that are missing.
-                let is_directory = file.dangles && !path.rsplit('/').next().unwrap_or(path).contains('.');
-                if is_directory && include.may_match_in(path) && !exclude.match_all_in(path) {
+                if file.dangles && include.may_match_in(path) && !exclude.match_all_in(path) {
                     dangling.get_or_insert_with(|| path.to_owned());
                 }
                 return;
@@ -157,7 +156,8 @@ impl TestListing<'_> {
             include.may_match_in(dir) && !exclude.match_all_in(dir)
         };
         // Files with any extension may be tests: the suite's own patterns decide.
-        walk(self.test_dir.path(), &WalkRules::all_files(), enter, visit, &mut found.warnings)?;
+        let rules = WalkRules { hidden_dirs: include.hidden_names().to_vec(), ..WalkRules::all_files() };
+        walk(self.test_dir.path(), &rules, enter, visit, &mut found.warnings)?;
         if let Some(link) = dangling {
             return Err(refuse(format!("broken link {link}: exclude or repair it")));
         }

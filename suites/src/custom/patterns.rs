@@ -18,6 +18,7 @@ pub struct FilePatterns {
     above: GlobSet,
     /// Match the directories in which every file matches.
     whole: GlobSet,
+    hidden_names: Vec<String>,
 }
 
 impl FilePatterns {
@@ -40,7 +41,14 @@ impl FilePatterns {
             }
         }
         let build = |set: GlobSetBuilder| set.build().map_err(|error| Problem::new(0, error.to_string()));
-        Ok(Self { files: build(files)?, above: build(above)?, whole: build(whole)? })
+        let names = value.texts.iter().flat_map(|text| text.get_ref().split(['/', '{', ',', '}']));
+        let hidden_names = names.filter(|name| name.starts_with('.')).map(String::from).collect();
+        Ok(Self { files: build(files)?, above: build(above)?, whole: build(whole)?, hidden_names })
+    }
+
+    /// Returns the names with a leading dot that the patterns spell out.
+    pub fn hidden_names(&self) -> &[String] {
+        &self.hidden_names
     }
 
     /// Returns whether a file matches.

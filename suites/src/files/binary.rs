@@ -167,11 +167,17 @@ pub fn google_tests(output: &[u8]) -> Result<Vec<String>, ListError> {
                 if let Some(test) = only_word(test).filter(|word| is_test_name(word))
                     && !suite.is_empty()
                 {
-                    names.push(format!("{suite}{test}"));
+                    names.push(text(
+                        &format!("{suite}{test}"),
+                        matches!(line, Cow::Owned(_)) && test.contains("\\x"),
+                    )?);
                 }
             }
             None => {
-                if let Some(name) = only_word(&line).filter(|word| word.ends_with('.')) {
+                // A message such as `Loading...` may lack its newline.
+                let before_comment = line.split('#').next().unwrap_or_default();
+                let rest = before_comment.rsplit_once("...").map_or(&*line, |(_, rest)| rest.trim_start());
+                if let Some(name) = only_word(rest).filter(|word| word.ends_with('.')) {
                     suite = text(name, matches!(line, Cow::Owned(_)))?;
                 }
             }
@@ -248,6 +254,7 @@ mod tests {
                        loaded 3 modules\n  one\r\n   deeper\n  take care\n\tx\nA/0.  # TypeParam = int\n  x/0  # GetParam() = 5\n";
         assert_eq!(google_tests(listing.as_bytes()).unwrap(), ["B.two", "B.one", "A/0.x/0"]);
         assert_eq!(google_tests(b"A.\n\xff\n  x\n").unwrap(), ["A.x"]);
+        assert_eq!(google_tests(b"Loading...\n  plugin\ninit... B.\n  x\n").unwrap(), ["B.x"]);
         // Regression: names that no macro makes were left out, and with them their tests.
         let registered = b"Files.\n  parser/basic.js\n  a-b\n  loading...\n  Note:\n";
         assert_eq!(google_tests(registered).unwrap(), ["Files.parser/basic.js", "Files.a-b"]);
@@ -258,6 +265,7 @@ mod tests {
         assert_eq!(lines(b" a b \n\n\xc3\xa9\r\n").unwrap(), ["a b", "\u{e9}"]);
         let refused = |names: Result<Vec<String>, ListError>| names.unwrap_err().to_string();
         assert_eq!(refused(lines(b"a\nb\xff\n")), "the name b\\xff is not UTF-8");
+        assert_eq!(refused(google_tests(b"A.\n  x\xff\n")), "the name A.x\\xff is not UTF-8");
         assert_eq!(refused(google_tests(b"A\xff.\n  x\n")), "the name A\\xff. is not UTF-8");
     }
 

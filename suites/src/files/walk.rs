@@ -23,12 +23,21 @@ pub struct WalkRules {
     pub excluded_dirs: Vec<String>,
     /// The only directories in the root of the walk that contain tests; empty: all.
     pub top_dirs: Vec<String>,
+    /// Names of hidden directories that are walked all the same.
+    pub hidden_dirs: Vec<String>,
 }
 
 impl WalkRules {
     /// Returns rules that treat every file as a test. The test's name includes the extension.
     pub fn all_files() -> Self {
         Self { extensions: vec![String::new()], ..Self::default() }
+    }
+
+    /// Whether directories of this name are walked.
+    fn walks(&self, name: &OsStr) -> bool {
+        let is_among = |names: &[String]| names.iter().any(|other| name == other.as_str());
+        !is_among(&self.excluded_dirs)
+            && (!name.as_encoded_bytes().starts_with(b".") || is_among(&self.hidden_dirs))
     }
 }
 
@@ -41,7 +50,7 @@ pub struct FoundFile<'a> {
     pub extension: usize,
     /// Whether the path is valid UTF-8.
     pub utf8: bool,
-    /// Whether it is a symbolic link that leads nowhere: it may have been meant to lead to a directory.
+    /// Whether it is a symbolic link that leads nowhere and, by its name, led to a directory.
     pub dangles: bool,
 }
 
@@ -77,7 +86,7 @@ impl FileKey {
 /// the user are added to `warnings`. A root that does not exist contains no tests.
 ///
 /// # Errors
-/// A directory that cannot be read: the tests in it would be missing.
+/// A directory that cannot be read, or a broken link in its place: the tests in it would be missing.
 pub fn walk(
     root: &Path,
     rules: &WalkRules,
@@ -97,13 +106,20 @@ pub fn walk(
         // If only some directories contain tests, files in the root are not tests.
         let top = directory.prefix.is_empty() && !rules.top_dirs.is_empty();
         if top {
-            files.clear();
+            files.retain(|(name, dangles)| *dangles && rules.top_dirs.iter().any(|dir| name == dir.as_str()));
             subdirectories
                 .retain(|(name, _)| rules.top_dirs.iter().any(|dir| name.as_os_str() == dir.as_str()));
         }
         for (file, dangles) in &files {
             let text = text_of(file);
-            let Some((stem, extension)) = test_name(&text, rules) else { continue };
+            let dangles = *dangles && !has_extension(&text) && rules.walks(file);
+            let Some((stem, extension)) = test_name(&text, rules) else {
+                if dangles && enter(&format!("{}{text}/", directory.prefix)) {
+                    let source = std::io::Error::other("it is a broken link");
+                    return Err(ReadError { path: directory.path.join(file), source });
+                }
+                continue;
+            };
             // V8's runner in Python would list both and run the first one twice.
             let first = rules.extensions[..extension].iter().find(|other| {
                 let name = OsString::from(format!("{stem}{other}"));
@@ -118,13 +134,9 @@ pub fn walk(
             name.push_str(&directory.prefix);
             name.push_str(stem);
             let utf8 = directory.utf8 && file.to_str().is_some();
-            visit(FoundFile { name: &name, extension, utf8, dangles: *dangles });
+            visit(FoundFile { name: &name, extension, utf8, dangles });
         }
-        subdirectories.retain(|(name, _)| {
-            let excluded = rules.excluded_dirs.iter().any(|excluded| name.as_os_str() == excluded.as_str());
-            let hidden = name.as_encoded_bytes().starts_with(b".");
-            !(hidden || excluded)
-        });
+        subdirectories.retain(|(name, _)| rules.walks(name));
         // The last directory pushed is walked next.
         for (name, is_link) in subdirectories.into_iter().rev() {
             let prefix = format!("{}{}/", directory.prefix, text_of(&name));
@@ -150,6 +162,11 @@ pub fn walk(
         }
     }
     Ok(())
+}
+
+/// Whether a name looks like that of a file: `notes.txt`, but not `v1.2`.
+fn has_extension(name: &str) -> bool {
+    name.split('.').skip(1).any(|part| part.starts_with(char::is_alphabetic))
 }
 
 fn text_of(name: &OsStr) -> std::borrow::Cow<'_, str> {

@@ -18,6 +18,7 @@ pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) 
         excluded_suffixes: owned(rules.excluded_suffixes),
         excluded_dirs,
         top_dirs: owned(rules.top_dirs),
+        hidden_dirs: Vec::new(),
     }
 }
 
