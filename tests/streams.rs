@@ -415,3 +415,19 @@ fn a_reader_that_has_seen_enough_does_not_end_a_run_with_a_report() {
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
     assert_eq!(json(&results)["test_total"], 2);
 }
+
+/// Regression: a log waited for the reader of its pipe forever, and so did a report for one that did not read.
+#[test]
+fn no_pipe_keeps_a_run_from_ending() {
+    let tree = Fixture::with(&[("fails", "seq 50000; exit 1")]);
+    let (unopened, unread) = (fifo(&tree, "unopened"), fifo(&tree, "unread"));
+    let _reader = File::options().read(true).write(true).open(&unread).unwrap();
+    let runs =
+        [("--ci-test-completion", &unopened, 2), ("--junitout", &unread, 5)].map(|(option, pipe, code)| {
+            (tree.start(&["--no-network", "--show-output=none", option, pipe]), code)
+        });
+    for (child, code) in runs {
+        let ran = support::Ran(child.wait_with_output().unwrap());
+        assert!(ran.code() == Some(code) && ran.stderr().contains("no process is reading"), "{}", ran.all());
+    }
+}

@@ -15,6 +15,8 @@ use tokio::net::unix::pipe;
 
 /// How long a report waits for a process that opens its pipe for reading, once the run is over.
 const READER: Duration = Duration::from_secs(3);
+/// How long the reader of a pipe may leave it full.
+pub(super) const STALL: Duration = Duration::from_secs(10);
 /// The time between two looks whether there is one.
 const LOOK: Duration = Duration::from_millis(20);
 
@@ -94,13 +96,32 @@ impl PipeReport {
         let pipe = loop {
             match opened {
                 Some(pipe) => break pipe,
-                None if Instant::now() >= until => {
-                    return Err(io::Error::other("no process is reading this pipe"));
-                }
+                None if Instant::now() >= until => return Err(no_reader()),
                 None => actix_rt::time::sleep(LOOK).await,
             }
             opened = Self::open(&self.path)?;
         };
-        pipe::Sender::from_file(pipe)?.write_all(&self.bytes).await
+        let (mut pipe, mut rest) = (pipe::Sender::from_file(pipe)?, &self.bytes[..]);
+        while !rest.is_empty() {
+            actix_rt::time::timeout(STALL, pipe.write_buf(&mut rest)).await.map_err(|_| no_reader())??;
+        }
+        Ok(())
     }
+}
+
+/// Opens a pipe for writing without blocking. Waits a few seconds for its reader.
+pub(super) fn open_pipe(path: &Path) -> io::Result<File> {
+    let until = Instant::now() + READER;
+    while Instant::now() < until {
+        match PipeReport::open(path)? {
+            Some(pipe) => return Ok(pipe),
+            None => std::thread::sleep(LOOK),
+        }
+    }
+    Err(no_reader())
+}
+
+/// The error of a pipe whose reader is missing or has stalled.
+pub(super) fn no_reader() -> io::Error {
+    io::Error::other("no process is reading this pipe")
 }

@@ -6,7 +6,9 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::delivery::Delivery;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::delivery::{Delivery, STALL, no_reader, open_pipe};
 use super::file::{ReportError, ReportFile, followed, standard_stream};
 
 /// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
@@ -36,10 +38,11 @@ impl ReportFiles {
         self.take(path)?;
         let open = || match standard_stream(path)? {
             Some(stream) => Ok(stream),
+            None if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_fifo()) => open_pipe(path),
             None => OpenOptions::new().write(true).create(true).append(append).truncate(!append).open(path),
         };
         let file = open().map_err(|source| ReportError::new(path, source))?;
-        Ok(ReportLog { file, delivery: Arc::clone(&self.delivery) })
+        Ok(ReportLog { file, stalled: false, delivery: Arc::clone(&self.delivery) })
     }
 
     /// Returns a file to which a report is added at the run's end. It is not checked before.
@@ -102,12 +105,29 @@ impl AddedReport {
 #[derive(Debug)]
 pub struct ReportLog {
     file: File,
+    /// Whether the file is a pipe whose reader was given up.
+    stalled: bool,
     delivery: Arc<Delivery>,
+}
+
+impl ReportLog {
+    fn write_patiently(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        while !self.stalled {
+            match self.file.write(bytes) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let limit = Timespec::try_from(STALL).ok();
+                    self.stalled = poll(&mut [PollFd::new(&self.file, PollFlags::OUT)], limit.as_ref())? == 0;
+                }
+                written => return written,
+            }
+        }
+        Err(no_reader())
+    }
 }
 
 impl Write for ReportLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes).inspect_err(|error| {
+        self.write_patiently(bytes).inspect_err(|error| {
             if error.kind() != io::ErrorKind::Interrupted {
                 self.delivery.lose();
             }
