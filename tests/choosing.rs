@@ -286,6 +286,7 @@ fn a_random_order_is_repeated_by_its_seed() {
     let (seed, first) = order(&["--shuffle", "mjsunit"]);
     assert_eq!(first.len(), 30, "{first:?}");
     assert_eq!(order(&[&seed.unwrap()]).1, first);
+    assert_eq!(order(&["--shuffle=1"]), order(&["--shuffle", "1"]));
     assert_ne!(order(&["--shuffle=1"]).1, order(&["--shuffle=2"]).1);
     let (_, some) = order(&["--shuffle=1", "mjsunit/t1*"]);
     let expected: Vec<String> =

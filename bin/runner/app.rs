@@ -9,7 +9,7 @@ use flotilla_suites::{Description, FilterFacts, Listings, OpenError, Options, Pr
 
 use crate::report::{Console, random_order};
 use crate::runner::again::{self, Deadline, Round, SelectedCases};
-use crate::runner::cli::Cli;
+use crate::runner::cli::{Cli, command_line};
 use crate::runner::config::{self, RunnerConfig, Sources};
 use crate::runner::data::Lacking;
 use crate::runner::debugger;
@@ -310,7 +310,7 @@ fn once(
             settings: settings.clone(),
             coverage_dir: options.coverage_dir,
         })),
-        rerun: rerun::command(std::env::args_os()),
+        rerun: rerun::command(command_line()),
     })?;
     Ok(left_out::exit_code(&tree, settings, code))
 }

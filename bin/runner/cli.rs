@@ -167,6 +167,18 @@ impl Cli {
     }
 }
 
+/// Returns this process's command line, with `--shuffle 5` as one word: clap cannot tell a seed from a suite.
+pub fn command_line() -> Vec<OsString> {
+    let mut words: Vec<OsString> = Vec::new();
+    for word in std::env::args_os() {
+        match (words.last_mut(), word.to_str().and_then(|word| word.parse::<u32>().ok())) {
+            (Some(option), Some(seed)) if option == "--shuffle" => option.push(format!("={seed}")),
+            _ => words.push(word),
+        }
+    }
+    words
+}
+
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;

@@ -8,7 +8,7 @@ use clap::error::ErrorKind;
 use flotilla_actors::execution::process::keep_descriptors;
 
 use crate::helper_process;
-use crate::runner::cli::Cli;
+use crate::runner::cli::{Cli, command_line};
 use crate::runner::{app, commands, logging, subcommand};
 
 /// Runs a command line, given without the program's name.
@@ -25,7 +25,7 @@ pub fn main(words: Vec<OsString>) -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    match Cli::try_parse() {
+    match Cli::try_parse_from(command_line()) {
         Ok(cli) => {
             logging::start();
             ExitCode::from(app::main(cli))

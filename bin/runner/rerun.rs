@@ -91,7 +91,6 @@ fn option(arg: &Arg, matches: &ArgMatches) -> Vec<OsString> {
 mod tests {
     use super::*;
 
-    /// Regression: `--shuffle 5` runs the tests called 5.
     #[test]
     fn every_option_with_an_optional_value_is_read_back() {
         let mut cli = Cli::command();
