@@ -6,6 +6,7 @@ use std::pin::pin;
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
 use flotilla_actors::daemon::work::WorkSettings;
 use flotilla_actors::daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
+use flotilla_actors::kit::host_name;
 use flotilla_actors::net::link::SHUTTING_DOWN;
 use flotilla_actors::trust::identity::{Claim, Home, Ports};
 use sd_notify::NotifyState;
@@ -98,11 +99,6 @@ async fn daemon_settings(home: &Home, settings: &config::Settings) -> Settings {
         name: settings.discovery.name.clone().unwrap_or_else(host_name),
         ..Settings::default()
     }
-}
-
-/// The name of this host; empty if it is not known.
-fn host_name() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim_end().to_owned()
 }
 
 /// The settings for tests of other machines. This program is also their built-in shell and reaper.

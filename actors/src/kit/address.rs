@@ -2,6 +2,11 @@
 
 use std::net::SocketAddr;
 
+/// Returns the name of this host; empty if it is not known.
+pub fn host_name() -> String {
+    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim_end().to_owned()
+}
+
 /// Returns an IPv4 address that came through an IPv6 socket as IPv4, and any other one unchanged: `SocketAddr::set_ip`
 /// would drop the interface of a link-local address, without which nothing can be sent to it.
 pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {

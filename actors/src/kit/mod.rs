@@ -18,8 +18,8 @@ pub(crate) mod rate_limit;
 pub(crate) mod runtime;
 pub(crate) mod shell;
 
-pub use address::host_text;
 pub(crate) use address::{canonical, is_link_local};
+pub use address::{host_name, host_text};
 pub use clock::unix_seconds;
 pub(crate) use clock::{reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};

@@ -78,6 +78,10 @@ fn unusable(
     let because = |reason: &str| Some(Unusable { reason: reason.to_owned(), remedy: None });
     match standing.map(|standing| &standing.trust) {
         Some(Ok(_)) => {}
+        // Its machine may have a new key by now, and approving this one would not help.
+        None | Some(Err(Obstacle::NotApproved)) if matches!(seen.gone, Some(Why::Goodbye | Why::Silent)) => {
+            return because("not trusted, and no longer on the network");
+        }
         Some(Err(obstacle)) => {
             let trusts_me = standing.is_some_and(|standing| standing.trusts_me.is_some());
             return Some(untrusted(key, obstacle, trusts_me));

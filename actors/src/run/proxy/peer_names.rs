@@ -6,13 +6,15 @@ use std::net::SocketAddr;
 use flotilla_messages::port::local::PeerView;
 use flotilla_messages::port::work::WORK_PORT;
 
-use crate::kit::host_text;
+use crate::kit::{host_name, host_text};
 
-/// Names peers as `peerd status` does: by host name. If several trusted peers have the same one, the address is added.
+/// Names peers as `peerd status` does: by host name. If several trusted peers have the same one, the address is added. A
+/// peer with this machine's host name, such as a clone of the same image, is named by its address alone.
 #[derive(Debug)]
 pub struct PeerNames<'a> {
     /// How many trusted peers have each name.
     trusted: BTreeMap<&'a str, usize>,
+    own: String,
 }
 
 impl<'a> PeerNames<'a> {
@@ -24,14 +26,14 @@ impl<'a> PeerNames<'a> {
         {
             *trusted.entry(name).or_default() += 1;
         }
-        Self { trusted }
+        Self { trusted, own: host_name() }
     }
 
     /// Returns the name of a peer; its address if it has no name, or else the first digits of its fingerprint.
     pub fn name(&self, peer: &PeerView) -> String {
         let address = peer.address.as_deref().and_then(|address| address.parse().ok());
         let place = address.map_or_else(|| peer.fingerprint.short(), |address| shown_address(&address));
-        match peer.name.as_deref() {
+        match peer.name.as_deref().filter(|name| *name != self.own) {
             None => place,
             Some(name) if self.trusted.get(name).is_some_and(|peers| *peers > 1) => {
                 format!("{name} ({place})")
@@ -87,7 +89,8 @@ mod tests {
             peer(6, None, None, true),
             peer(7, Some("beta"), Some("10.0.0.7:9992"), false),
         ];
-        let names = PeerNames::of(&peers);
+        let names = PeerNames { own: "vm".into(), ..PeerNames::of(&peers) };
+        assert_eq!(names.name(&peer(8, Some("vm"), Some("10.0.0.8:9992"), true)), "10.0.0.8");
         let named: Vec<String> = peers[..6].iter().map(|peer| names.name(peer)).collect();
         let digits = "0404040404040404";
         let shared = format!("ci ({digits})");
