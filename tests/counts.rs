@@ -124,8 +124,9 @@ fn a_run_that_runs_out_of_time_fails_and_names_what_did_not_run() {
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let reason = "total timeout: --total-timeout-sec";
     assert!(
-        ran.stdout()
-            .contains(&format!("2 tests were not run ({reason}):\n  own/b (default)\n  own/c (default)\n"))
+        ran.stdout().contains(&format!(
+            "2 tests have no verdict ({reason}):\n  own/b (default)\n  own/c (default)\n"
+        ))
     );
     assert!(summary(&ran).starts_with(&format!("1 test: 1 passed, 2 not run ({reason}) (")), "{}", ran.all());
     let results = json(&results);

@@ -189,7 +189,7 @@ fn a_test_that_runs_a_thousand_times_says_how_often_it_failed_in_one_line() {
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let out = ran.stdout();
     assert!(out.contains("  mjsunit/often (default): 10 of 40 unexpected: 10 FAIL\n"), "{out}");
-    assert!(out.contains("  1 test was as expected each time.\n"), "{out}");
+    assert!(out.contains("  1 test had the expected outcome in every run.\n"), "{out}");
     assert!(out.contains("80 tests: "), "{out}");
     assert_eq!(out.matches("=== mjsunit/often").count(), 1, "one failure of a kind is enough: {out}");
     assert_eq!(out.matches("got FAIL").count(), 1, "the counts say the rest: {out}");

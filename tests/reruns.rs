@@ -58,7 +58,7 @@ fn a_flaky_test_is_reported_but_only_a_constant_failure_fails_the_run() {
     for time in ["time 1", "time 2", "time 3"] {
         assert!(out.contains(&format!("--- stdout ---\n{time}\n")), "{time}: {out}");
     }
-    assert_eq!(out.matches("\nIt is run again.\n").count(), 3, "{out}");
+    assert_eq!(out.matches("\nRerunning it.\n").count(), 3, "{out}");
 }
 
 #[test]

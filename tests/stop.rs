@@ -42,7 +42,7 @@ fn ctrl_c_ends_the_run_with_a_partial_summary_and_exit_code_3() {
     assert!(text.contains("Interrupted"), "{text}");
     assert!(
         text.contains(
-            "2 tests were not run (interrupted):\n  mjsunit/b-hang (default)\n  mjsunit/c-last (default)\n"
+            "2 tests have no verdict (interrupted):\n  mjsunit/b-hang (default)\n  mjsunit/c-last (default)\n"
         ),
         "{text}"
     );

@@ -177,7 +177,7 @@ fn processes_that_a_test_leaves_behind_are_named() {
             "own/beside default: pass; left behind: sleep (pid ",
             "own/apart default: pass; left behind: sleep (pid ",
             "own/clean default: pass\n",
-            "3 tests: 3 passed, 2 left processes behind (",
+            "3 tests: 3 passed, 2 leaked (",
         ],
     );
     assert!(tree.processes().is_empty());

@@ -9,7 +9,7 @@ options! {
     /// The options that only the command line has, not the configuration file.
     #[derive(Clone, Debug, Default, Args)]
     pub struct Control {
-        /// Repeat the tests until an outcome is unexpected, --total-timeout-sec is over or Ctrl-C is pressed. The
+        /// Repeat the tests until an outcome is unexpected, --total-timeout-sec expires or Ctrl-C is pressed. The
         /// first unexpected outcome ends the round, unless --exit-after-n-failures is given.
         [harmless]
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Repeats and reruns")]

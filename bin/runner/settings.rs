@@ -100,7 +100,7 @@ options! {
         #[arg(long, value_name = "FLAGS", allow_hyphen_values = true, help_heading = "Execution")]
         pub extra_flags: Vec<String>,
 
-        /// Words to put before every test's command, such as 'nice -n 5'.
+        /// Prefix for each test command, such as 'nice -n 5'.
         [program] #[arg(long, value_name = "WORDS", help_heading = "Execution")]
         pub command_prefix: Option<String>,
 

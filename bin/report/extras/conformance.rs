@@ -182,7 +182,7 @@ impl Reporter for Conformance {
         match &event.kind {
             EventKind::Finished(report) => self.note(report),
             EventKind::RunFinished(_) if self.scores.total().tests > 0 => {
-                self.console.line("By test file, which passes if all its runs do:");
+                self.console.line("Results per file (a file passes if all its runs pass):");
                 self.console.write(self.scores.tables(1).as_bytes());
                 self.write();
             }

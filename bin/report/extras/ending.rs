@@ -67,7 +67,7 @@ impl Ending {
         lines.extend(self.skips.lines());
         lines.append(&mut self.leaks);
         if let more @ 1.. = end.summary.counts.leaked.saturating_sub(NAMED as u64) {
-            lines.push(format!("  ... and {more} more left processes behind"));
+            lines.push(format!("  ... and {more} more leaked"));
         }
         lines.extend(self.without_verdict(end));
         lines.extend(places::places(end));
@@ -108,8 +108,8 @@ impl Ending {
         let reason = early_end::reason(&end.summary).filter(|_| !end.not_run.is_empty());
         let Some(reason) = reason else { return Vec::new() };
         let tests =
-            if end.not_run.len() == 1 { "1 test was" } else { &format!("{} tests were", end.not_run.len()) };
-        let mut lines = vec![format!("{tests} not run ({reason}):")];
+            if end.not_run.len() == 1 { "1 test has" } else { &format!("{} tests have", end.not_run.len()) };
+        let mut lines = vec![format!("{tests} no verdict ({reason}):")];
         lines.extend(end.not_run.iter().take(NAMED).map(|id| format!("  {}", self.cases.name(*id))));
         if let more @ 1.. = end.not_run.len().saturating_sub(NAMED) {
             lines.push(format!("  ... and {more} more"));
@@ -123,7 +123,7 @@ impl Reporter for Ending {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
             if let Some(left) = report.leftovers().filter(|_| self.leaks.len() < NAMED) {
-                self.leaks.push(format!("  {}: left behind: {left}", report.name));
+                self.leaks.push(format!("  {}: LEAK: left behind: {left}", report.name));
             }
         }
         match (&event.kind, &mut self.failed) {

@@ -83,8 +83,8 @@ impl Repeats {
         let mut texts: Vec<String> = lines.into_iter().map(|(_, _, text)| text).collect();
         match (clean, texts.len()) {
             (0, _) => {}
-            (1, _) => texts.push("  1 test was as expected each time.".into()),
-            (clean, _) => texts.push(format!("  {clean} tests were as expected each time.")),
+            (1, _) => texts.push("  1 test had the expected outcome in every run.".into()),
+            (clean, _) => texts.push(format!("  {clean} tests had the expected outcome in every run.")),
         }
         texts
     }

@@ -22,7 +22,7 @@ pub fn line(summary: &Summary) -> String {
         (counts.flaky, "flaky"),
         (counts.failed_as_expected, "failed as expected"),
         (summary.skipped, "skipped"),
-        (counts.leaked, "left processes behind"),
+        (counts.leaked, "leaked"),
     ]
     .into_iter()
     .filter(|(count, _)| *count > 0)

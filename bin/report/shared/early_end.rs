@@ -5,13 +5,13 @@ use flotilla_messages::{RunEnd, StopReason, Summary};
 /// Returns a sentence for the moment at which the run begins to end.
 pub fn announcement(reason: StopReason) -> &'static str {
     match reason {
-        StopReason::Interrupted => "Interrupted: ending the running tests (repeat to kill them at once).",
-        StopReason::Terminated => "Terminated: ending the running tests.",
-        StopReason::TotalTimeout => "Total timeout reached (--total-timeout-sec): ending the running tests.",
+        StopReason::Interrupted => "Interrupted: stopping tests (press again to kill them).",
+        StopReason::Terminated => "Terminated: stopping tests.",
+        StopReason::TotalTimeout => "Total timeout reached (--total-timeout-sec): stopping tests.",
         // The option is not named: --until-fail stops there as well.
         StopReason::TooManyFailures(1) => "Stopping after the first failure.",
         StopReason::TooManyFailures(_) => "Too many failures, exiting (--exit-after-n-failures).",
-        StopReason::Broken => "The run cannot continue: ending the running tests.",
+        StopReason::Broken => "The run cannot continue: stopping tests.",
     }
 }
 

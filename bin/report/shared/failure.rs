@@ -31,7 +31,7 @@ pub fn paragraph(report: &TestReport, context: &Context, console: &Console) -> O
 pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     let mut block = block(report, context, console);
     if !block.is_empty() {
-        block.extend(b"It is run again.\n");
+        block.extend(b"Rerunning it.\n");
     }
     block
 }

@@ -13,7 +13,7 @@ pub enum Extent {
     Full,
     /// Nothing: it is the first one above the limit.
     FirstLeftOut,
-    /// Nothing.
+    /// The failure is not shown.
     Nothing,
 }
 

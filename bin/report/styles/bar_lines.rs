@@ -9,7 +9,7 @@ use crate::format::{clock, span};
 use crate::printable::printable;
 use crate::report::shared::shorten::shortened;
 
-/// One running test for so many rows of the terminal.
+/// The number of terminal rows per running test that is shown.
 const ROWS_PER_TEST: usize = 6;
 /// Below this number of columns there is no bar, and running tests are named without their peer.
 const NARROW: usize = 60;

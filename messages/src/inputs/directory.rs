@@ -78,7 +78,7 @@ pub enum DirectoryError {
     /// Not a directory, or one of another version.
     #[error("a directory has an invalid header")]
     Magic,
-    /// Truncated.
+    /// The bytes end in the middle of an entry.
     #[error("a directory is truncated")]
     Ended,
     /// Bytes follow the last entry.

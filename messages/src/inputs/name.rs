@@ -15,7 +15,7 @@ pub struct Name(Box<[u8]>);
 /// Why bytes are not a [`Name`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// Empty.
+    /// It has no bytes.
     #[error("a name is empty")]
     Empty,
     /// Longer than [`LONGEST_NAME`].
@@ -72,7 +72,7 @@ pub struct Target(Box<[u8]>);
 /// Why bytes are not a [`Target`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// Empty.
+    /// It has no bytes.
     #[error("a link's target is empty")]
     Empty,
     /// Longer than [`LONGEST_TARGET`].

@@ -27,7 +27,7 @@ pub struct TemplateRules {
 pub(super) fn wrong_exit(exit: Exit, fails: bool) -> Option<String> {
     match (exit_failure(exit), fails) {
         (Some(why), false) => Some(why),
-        (None, true) => Some("ended with exit code 0, but the test is expected to fail".into()),
+        (None, true) => Some("ended with exit code 0, but must end with an error".into()),
         _ => None,
     }
 }

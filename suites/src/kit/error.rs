@@ -163,7 +163,7 @@ pub enum OpenError {
         missing: Vec<String>,
     },
     /// The directory given for the build contains no build.
-    #[error("there is no v8_build_config.json in {} or its directory build{}", .dir.display(), builds(.found))]
+    #[error("there is no v8_build_config.json in {} or its subdirectory build{}", .dir.display(), builds(.found))]
     NoBuild {
         /// The directory.
         dir: PathBuf,

@@ -22,7 +22,7 @@ pub struct Outgoing {
 pub enum Closing {
     /// Once everything is sent.
     Sent,
-    /// Immediately.
+    /// Without waiting for queued messages.
     AtOnce,
 }
 

@@ -69,7 +69,7 @@ pub(super) enum Input {
     Distrusted {
         /// The key that lost trust.
         key: Fingerprint,
-        /// Why.
+        /// The reason, as text for users.
         reason: String,
     },
     /// The run is over.
@@ -99,7 +99,7 @@ pub(super) enum Effect {
         peer: usize,
         /// The key that lost trust.
         key: Fingerprint,
-        /// Why.
+        /// The reason, as text for users.
         reason: String,
     },
     /// Report to the daemon that the peer with this key does not answer.
