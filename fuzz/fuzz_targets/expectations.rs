@@ -26,7 +26,7 @@ fuzz_target!(|bytes: &[u8]| {
     };
     check(plain::read(Path::new("fuzz.txt"), &text, Naming::Across));
     check(jsc::read(Path::new("fuzz.yaml"), &text, Naming::Across));
-    check(table::read(Path::new("fuzz.toml"), &text, Naming::Within("s".into()), reading));
+    check(table::read(Path::new("fuzz.toml"), &text, Naming::Within("s".into()), reading, &table::no_setup));
 });
 
 fn check(read: Result<EntryFile, Diagnostic>) {
