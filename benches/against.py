@@ -20,6 +20,7 @@ import network
 import trees
 
 CLASSIC = ["mjsunit", "message", "preparser", "webkit"]
+HEADING = "| what | old | new | new/old wall (least to greatest) | new/old cpu |\n|---|---|---|---|---|"
 
 
 def commands(tree):
@@ -83,7 +84,7 @@ def main():
     parser.add_argument("--runs", type=int, default=9)
     options = parser.parse_args()
     builds = [options.old, options.new]
-    print("| what | old | new | new/old wall (least to greatest) | new/old cpu |\n|---|---|---|---|---|")
+    print(HEADING)
     for tree in options.trees:
         for name, words, times in commands(tree):
             measured = [lambda build=build: measuring.run([os.path.join(build, "runner"), *words]) for build in builds]

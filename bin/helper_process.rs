@@ -1,10 +1,10 @@
-//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, and the reaper.
+//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper and the job host.
 
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use flotilla_actors::execution::reaper;
+use flotilla_actors::execution::{job_host, reaper};
 
 use crate::shell;
 
@@ -12,6 +12,8 @@ use crate::shell;
 const SHELL: &str = "--subcommand=shell";
 /// The first argument that makes a program the reaper; internal.
 const REAPER: &str = "--reaper";
+/// The first argument that makes a program a job host or its supervisor; internal.
+const JOB_HOST: &str = "--job-host";
 
 /// Returns the words that start `program` as the built-in shell.
 pub fn shell_command(program: &Path) -> Vec<OsString> {
@@ -28,12 +30,18 @@ pub fn reaper_command(program: &Path) -> Vec<OsString> {
     vec![program.into(), REAPER.into()]
 }
 
+/// Returns the words that start this program as a job host: this very version, even if its file has been replaced.
+pub fn job_host_command() -> Vec<OsString> {
+    vec!["/proc/self/exe".into(), JOB_HOST.into()]
+}
+
 /// Runs the helper process that a command line, given without the program's name, asks for; `None` if it asks for none.
 pub fn run(words: &[OsString]) -> Option<ExitCode> {
     let (first, rest) = words.split_first()?;
     match first.to_str()? {
         SHELL => Some(run_shell(rest)),
         REAPER => Some(reaper::main(rest.first().and_then(|run| run.to_str()).unwrap_or(""))),
+        JOB_HOST => Some(job_host::main(rest)),
         _ => None,
     }
 }

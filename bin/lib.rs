@@ -9,7 +9,7 @@
 //! | [`mod@options`] | how an option is declared, and how file, environment and command line are merged |
 //! | `format` | the format of sizes, durations and dates |
 //! | `host` | machines as people name them |
-//! | `helper_process` | the built-in shell and the reaper, as processes of the same binary |
+//! | `helper_process` | the built-in shell, the reaper and the job host, as processes of the same binary |
 //! | `manual` | the version, completions and manual pages of both programs |
 //! | `notice` | lines on standard error |
 //! | `terminal` | what standard output can show: colours, redrawing |

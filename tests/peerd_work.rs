@@ -1,4 +1,4 @@
-//! The Work port of the real `peerd`: its built-in shell, its settings for tests, its reaper.
+//! The Work port of the real `peerd`: its built-in shell, its settings for tests, its job host.
 
 #![cfg(target_os = "linux")]
 #![allow(
@@ -17,6 +17,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use client::{Client, Files, lease};
+use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Outcome, Program};
@@ -33,11 +34,6 @@ async fn connected(settings: &str) -> (Machine, Machine, Client) {
     let identity = own.home().identity().unwrap();
     let client = Client::connect(identity, name, peer.ports().unwrap().work).await.unwrap();
     (peer, own, client)
-}
-
-fn is_dead(pid: &str) -> bool {
-    let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    state.rsplit(')').next().is_none_or(|rest| rest.trim().is_empty() || rest.trim().starts_with('Z'))
 }
 
 #[actix_rt::test]
@@ -78,29 +74,17 @@ async fn scripts_run_on_the_peers_own_shell_with_its_owners_variables() {
 #[actix_rt::test]
 async fn no_test_outlives_a_daemon_that_is_killed() {
     let (peer, own, mut client) = connected("").await;
-    let files = Files::new(&[(
-        "long",
-        "setsid sleep 1000 & echo $! > child; trap '' TERM; echo $$ > pid; while :; do sleep 1; done",
-    )]);
+    let files =
+        Files::new(&[("long", "setsid sleep 1000 & trap '' TERM; echo $$ > pid; while :; do sleep 1; done")]);
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "long")]));
     // From here on the link may be silent while the test waits for files.
     client.started(1).await;
     let at: PathBuf = peer.path("work").join(own.name()).join("root");
-    let written = |name: &str| {
-        let mut text = String::new();
-        until(name, || {
-            text = fs::read_to_string(at.join(name)).unwrap_or_default();
-            text.ends_with('\n')
-        });
-        text.trim().to_owned()
-    };
-    let pids = [written("child"), written("pid")];
+    until("the test runs", || at.join("pid").exists() && processes_in(&at) >= 2);
     peer.send(Signal::KILL);
     client.end().await;
-    for pid in pids {
-        until("the process is gone", || is_dead(&pid));
-    }
+    until("the processes are gone", || processes_in(&at) == 0);
     // The next daemon cleans up what the killed one left, and reports it.
     let started = peer.serving("start", &[]).output().unwrap();
     assert!(String::from_utf8_lossy(&started.stderr).contains("did not shut down cleanly"));

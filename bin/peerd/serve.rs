@@ -6,6 +6,7 @@ use std::pin::pin;
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
 use flotilla_actors::daemon::work::WorkSettings;
 use flotilla_actors::daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
+use flotilla_actors::execution::limits::{JobLimits, delegated_cgroup};
 use flotilla_actors::kit::host_name;
 use flotilla_actors::net::link::SHUTTING_DOWN;
 use flotilla_actors::trust::identity::{Claim, Home, Ports};
@@ -101,24 +102,25 @@ async fn daemon_settings(home: &Home, settings: &config::Settings) -> Settings {
     }
 }
 
-/// The settings for tests of other machines. This program is also their built-in shell and reaper.
+/// The settings for tests of other machines. This program is also their built-in shell and job host.
 fn work_settings(work: &config::Work) -> WorkSettings {
+    let cgroups = delegated_cgroup()
+        .inspect(|_| log::info!("jobs are limited by cgroups"))
+        .inspect_err(|error| log::info!("jobs are limited without cgroups: {error}"));
     let own = WorkSettings {
+        job_host: helper_process::job_host_command(),
+        confine: work.confine.into(),
+        network: work.network.into(),
+        limits: JobLimits { cgroups: cgroups.ok(), ..work.limits() },
         store_limit: work.store_bytes(),
         workspace_age: work.workspace_age(),
         env: work.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
         ..WorkSettings::default()
     };
     match std::env::current_exe() {
-        Ok(program) => WorkSettings {
-            builtin: helper_process::shell_command(&program),
-            reaper: Some(helper_process::reaper_command(&program)),
-            ..own
-        },
+        Ok(program) => WorkSettings { builtin: helper_process::shell_command(&program), ..own },
         Err(error) => {
-            log::warn!(
-                "cannot find this program's path, so there is no built-in shell and no reaper: {error}"
-            );
+            log::warn!("cannot find this program's path, so there is no built-in shell: {error}");
             own
         }
     }

@@ -57,6 +57,7 @@ fn overview() -> Overview {
         statement: Some((12, NOW + 86_400)),
         trusted: 3,
         warnings: vec!["the clock was set back by 3 s".into()],
+        confinement: Some(flotilla_messages::Extent::Full),
         name: Some("alpha".into()),
     }
 }

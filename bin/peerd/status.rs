@@ -31,6 +31,7 @@ struct StatusJson<'a> {
     statement: Option<Statement>,
     ports: Vec<Port<'a>>,
     discovery: Option<DiscoveryJson>,
+    confinement: Option<flotilla_messages::Extent>,
     warnings: &'a [String],
     peers: Vec<PeerJson<'a>>,
 }
@@ -118,6 +119,7 @@ pub fn json(overview: &Overview, peers: &[PeerView]) -> String {
         statement: overview.statement.map(|(serial, expires)| Statement { serial, expires }),
         ports: overview.ports.iter().map(Port::from).collect(),
         discovery: overview.discovery.map(DiscoveryJson::from),
+        confinement: overview.confinement,
         warnings: &overview.warnings,
         peers: peers.iter().map(PeerJson::from).collect(),
     };
@@ -136,6 +138,9 @@ pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: b
     let mut line = |name: &str, words: &str| text.push_str(&format!("  {name:<10} {words}\n"));
     line("key", &overview.fingerprint.to_string());
     line("jobs", &format!("{}: {}", overview.jobs, peers::busy(overview.load)));
+    if let Some(extent) = overview.confinement {
+        line("confine", &extent.to_string());
+    }
     if verbose {
         for port in &overview.ports {
             let links = if port.links == 1 { "1 link" } else { &format!("{} links", port.links) };

@@ -64,6 +64,9 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     let deadline = Deadline::after(settings.total_timeout_sec);
     let only = Round::only(deadline);
     if let Some(value) = &cli.special.debugger {
+        if settings.sandbox {
+            return Err(debugger::DebuggerError::Sandbox.into());
+        }
         let debugger = debugger::words(value)?;
         let signals = SignalWatch::start(signals::exit_code)?;
         return once(&cli, &settings, &root, &chosen, only, &Purpose::Debug(debugger, signals));

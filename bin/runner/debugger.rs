@@ -28,6 +28,9 @@ pub enum DebuggerError {
     /// The option has no words.
     #[error("--debugger needs a program, such as \"gdb --args\"")]
     Empty,
+    /// The test would not be confined, although the user asked for that.
+    #[error("--debugger cannot be used with --sandbox")]
+    Sandbox,
     /// Not exactly one test is selected.
     #[error("{0}")]
     Selection(String),
@@ -46,7 +49,7 @@ impl DebuggerError {
     /// The exit code: 2 if another command line may help, else 5.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Words { .. } | Self::Empty | Self::Selection(_) => 2,
+            Self::Words { .. } | Self::Empty | Self::Sandbox | Self::Selection(_) => 2,
             Self::Unrunnable(_) | Self::Program(_) | Self::Debugging(_) => 5,
         }
     }

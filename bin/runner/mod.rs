@@ -31,6 +31,7 @@ mod printed_names;
 mod reporters;
 mod rerun;
 mod run;
+mod sandbox;
 pub(crate) mod settings;
 mod signals;
 mod special;

@@ -343,7 +343,7 @@ fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String>
 }
 
 /// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.
-fn library_path(root: &Path) -> Vec<PathBuf> {
+pub fn library_path(root: &Path) -> Vec<PathBuf> {
     let value = std::env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
     if value.is_empty() {
         return Vec::new();

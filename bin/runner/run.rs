@@ -20,10 +20,10 @@ use crate::runner::control::{Control, Flaky};
 use crate::runner::history::{History, cache_directory};
 use crate::runner::jobs::{TooFewDescriptors, jobs};
 use crate::runner::network::{Network, Request};
-use crate::runner::reporters;
 use crate::runner::settings::{Confirm, Settings, ShowOutput};
 use crate::runner::signals::SignalWatch;
 use crate::runner::special::Special;
+use crate::runner::{reporters, sandbox};
 
 /// The default number of unexpected outcomes that ends a run, as in V8.
 pub const MAX_FAILURES: u64 = 100;
@@ -49,6 +49,9 @@ pub enum Error {
     /// No tests may run on this machine (`--local-jobs=0`), and no peer can be used.
     #[error("cannot run tests with --local-jobs=0: {0}")]
     Nowhere(String),
+    /// The tests cannot be confined.
+    #[error("cannot use --sandbox: {0}")]
+    Sandbox(String),
     /// The actors failed.
     #[error(transparent)]
     Run(#[from] RunError),
@@ -59,7 +62,7 @@ impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Report(_) | Self::Nowhere(_) => 2,
-            Self::Program(_) | Self::Jobs(_) | Self::Run(_) => 5,
+            Self::Program(_) | Self::Jobs(_) | Self::Sandbox(_) | Self::Run(_) => 5,
         }
     }
 }
@@ -115,8 +118,15 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
     let context = context(&run, &program);
     let jobs = jobs(run.settings)?;
     actix_rt::System::new().block_on(async {
-        let mut network = find_peers(&mut run, jobs).await?;
-        let options = options(&mut run, &context, &program, jobs, &mut network);
+        let Run { settings, tree, root, .. } = run;
+        let writes_expected = run.special.regenerate_expected_files;
+        let request = Request { home: run.home.take(), settings, tree, root, jobs, writes_expected };
+        let sandbox = match settings.sandbox {
+            true => Some(sandbox::options(&request, &program).await.map_err(Error::Sandbox)?),
+            false => None,
+        };
+        let mut network = find_peers(&request, run.history.as_ref()).await?;
+        let options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
         let mut files = ReportFiles::default();
         let reporters = reporters(&mut run, &context, &mut files)?;
         // Without a reader, a run that writes nothing else is of no use to anybody.
@@ -138,18 +148,15 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
 }
 
 /// Looks for peers, and exchanges durations with this machine's daemon.
-async fn find_peers(run: &mut Run<'_>, jobs: usize) -> Result<Network, Error> {
-    let Run { settings, tree, root, .. } = *run;
-    let writes_expected = run.special.regenerate_expected_files;
-    let request = Request { home: run.home.take(), settings, tree, root, jobs, writes_expected };
-    let network = Network::find(&request).await;
+async fn find_peers(request: &Request<'_>, history: Option<&History>) -> Result<Network, Error> {
+    let network = Network::find(request).await;
     if let Some(why) = &network.why_not {
-        if jobs == 0 {
+        if request.jobs == 0 {
             return Err(Error::Nowhere(why.clone()));
         }
         notice!("runner: all tests run on this machine: {why}");
     }
-    if let Some(history) = run.history.as_ref().filter(|_| network.has_daemon()) {
+    if let Some(history) = history.filter(|_| network.has_daemon()) {
         history.keep_durations();
         network.learn(&history.known(), history.configuration()).await;
     }
@@ -203,6 +210,7 @@ fn options(
         keys: reporters::keys(settings, special, run.verbose),
         viewer: special.no_capture.then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
         reaper: Some(helper_process::reaper_command(program)),
+        sandbox: None,
         trials: tree.trials(),
         peers: network.peers.clone(),
         unusable_peers: std::mem::take(&mut network.unusable),

@@ -171,6 +171,11 @@ options! {
         [harmless] #[arg(long, value_name = "BYTES", help_heading = "Execution")]
         pub max_output: Option<usize>,
 
+        /// Confine the tests on this machine as peers do: they get the tree, the engine, --inputs and the installed
+        /// system, but not your home directory, other processes or the network.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub sandbox: bool,
+
         /// Run tests on peers, too, and report why if that is not possible [default on Linux, if peerd is running].
         [network, clears "no-network"]
         #[arg(long, overrides_with = "no_network", help_heading = "Other machines")]

@@ -252,7 +252,7 @@ pub struct SetupCommand {
 }
 
 /// An empty test that shows whether a program can run the tests of a suite at all.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// The program.
     pub program: Program,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -65,6 +65,14 @@ impl ListRunner for PlainListRunner {
             stderr: output.stderr,
         })
     }
+}
+
+/// Returns the number of living processes with this working directory. The process ids that a confined test sees mean
+/// nothing outside its job.
+pub fn processes_in(dir: &Path) -> usize {
+    let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    processes.filter(|process| process.path().join("cwd").read_link().is_ok_and(|cwd| cwd == dir)).count()
 }
 
 /// Reports that the current test cannot run on this machine: `skipped: NAME: needs X` on standard error, past the

@@ -17,6 +17,7 @@
 //! | [`header`] | what a run is about to do |
 //! | [`summary`] | how far a run is, and how it went |
 //! | [`datagram`] | the signed UDP datagrams by which peers find each other |
+//! | [`confinement`] | how well a machine confines the tests of its clients |
 //! | [`label`] | what a machine calls itself |
 //! | [`pairing`] | the code that two people compare before their machines trust each other |
 //! | [`recipe`] | files that are put together for a test where it runs |
@@ -35,6 +36,7 @@
 
 pub mod amount;
 pub mod case;
+pub mod confinement;
 pub mod content;
 pub mod datagram;
 pub mod event;
@@ -66,6 +68,7 @@ pub mod wire;
 pub use case::{
     Arg, CaseId, Cases, Entry, Expectation, Program, SetupCommand, TestCase, TestGroup, Trial, Unrunnable,
 };
+pub use confinement::Extent;
 pub use content::TestContent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
 pub use event::{Event, EventKind, PeerNews, PeerPart, TestReport, Times};

@@ -4,20 +4,21 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::execution::confine::{Extent, extent};
+use flotilla_actors::daemon::work::confinement;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
-use flotilla_messages::{Arg, Judge, Outcome, TemplateRules};
+use flotilla_messages::{Arg, Extent, Judge, Outcome, TemplateRules};
 
 use crate::client::{Client, Files, lease};
 use crate::harness::Cluster;
 
 /// Returns true if tests can be confined to this extent on this machine; reports a skipped test otherwise.
-fn is_confined(needs: Extent) -> bool {
-    let extent = extent();
-    let enough = extent == Extent::Full || (needs == Extent::Partial && extent == Extent::Partial);
+async fn is_confined(needs: Extent) -> bool {
+    let peer = Cluster::new(1).peers.remove(0);
+    let best = confinement(peer.home().path(), &peer.settings.work_settings).await.unwrap();
+    let enough = best.confinement.extent >= needs;
     if !enough {
-        skipped(&format!("a newer Landlock: this kernel's confines to {extent:?}"));
+        skipped(&format!("{needs} confinement"));
     }
     enough
 }
@@ -75,7 +76,7 @@ fn shown(path: &Path) -> std::path::Display<'_> {
 
 #[actix_rt::test]
 async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_writes_to_its_own_alone() {
-    if !is_confined(Extent::Partial) {
+    if !is_confined(Extent::Partial).await {
         return;
     }
     let cluster = three().await;
@@ -106,7 +107,7 @@ async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_wri
                 "outside",
                 format!(
                     "cannot touch {at}/new; cannot mkdir {at}/dir; cannot cp /dev/null {at}/file; cannot rm {at}/file; \
-                     can ln -s {at}/file link; cannot cat link; cannot ln {at}/file hard; cannot touch {home_shown}/new"
+                     can ln -s {at}/file link; cannot cat link; cannot ln {at}/file hard; touch {home_shown}/new"
                 ),
             ),
             ("blobs", format!("cannot ls {home_shown}/blobs; cannot touch {home_shown}/blobs/new")),
@@ -116,13 +117,14 @@ async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_wri
     assert_eq!(fs::read_to_string(outside.join("file")).unwrap(), "before");
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
     assert!(theirs.join("test/secret.sh").exists() && !theirs.join("new").exists());
+    assert!(!home.join("new").exists(), "a job with its own /tmp writes there");
     fs::remove_dir_all(&outside).unwrap();
     cluster.end().await;
 }
 
 #[actix_rt::test]
 async fn an_expected_file_is_not_read_through_a_link_that_a_test_left() {
-    if !is_confined(Extent::Partial) {
+    if !is_confined(Extent::Partial).await {
         return;
     }
     let cluster = three().await;
@@ -145,14 +147,14 @@ async fn an_expected_file_is_not_read_through_a_link_that_a_test_left() {
     client.say(WorkMessage::Assign(vec![through]));
     let endings = client.endings(1).await;
     let RemoteEnding::Failed { reason, .. } = &endings[&2] else { panic!("{endings:?}") };
-    assert!(reason.contains("test/link.out: Permission denied"), "{reason}");
+    assert!(reason.contains("test/link.out: it is a link that leaves the tree"), "{reason}");
     client.done().await;
     cluster.end().await;
 }
 
 #[actix_rt::test]
 async fn a_test_cannot_signal_the_daemon() {
-    if !is_confined(Extent::Full) {
+    if !is_confined(Extent::Full).await {
         return;
     }
     let cluster = three().await;
@@ -164,7 +166,7 @@ async fn a_test_cannot_signal_the_daemon() {
 
 #[actix_rt::test]
 async fn a_test_cannot_reach_the_local_port() {
-    if !is_confined(Extent::Full) {
+    if !is_confined(Extent::Full).await {
         return;
     }
     // bash is the only shell that can open TCP connections.
@@ -183,19 +185,7 @@ async fn a_test_cannot_reach_the_local_port() {
 #[actix_rt::test]
 async fn a_test_can_fill_neither_the_disk_with_one_file_nor_leave_a_core() {
     let cluster = three().await;
-    // The limits are set shortly after the start.
-    let waits = "while [ \"$(ulimit -n)\" -gt 4096 ]; do :; done";
-    let script = format!(
-        "{waits}\ncan test \"$(ulimit -Hc)\" = 0\ncan test \"$(ulimit -Hf)\" != unlimited\ncan test \"$(ulimit -Hn)\" -le 4096"
-    );
-    let scripts = [("limits", script)];
-    // A shell that inherits lower limits sees no change to wait for. The limits are set by the second attempt.
-    for _ in 0..2 {
-        let results = results(&cluster, &scripts).await;
-        if results[0].0 == Outcome::Pass {
-            return cluster.end().await;
-        }
-        eprintln!("{results:?}");
-    }
-    panic!("no limits");
+    let script = r#"can test "$(ulimit -Hc)" = 0; can test "$(ulimit -Hf)" != unlimited; can test "$(ulimit -Hn)" -le 4096"#;
+    all_pass(&cluster, &[("limits", script.into())]).await;
+    cluster.end().await;
 }

@@ -7,14 +7,15 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use flotilla_actors::daemon::registry::{GetPeers, PeerSnapshot};
+use flotilla_actors::daemon::work::WorkSettings;
 use flotilla_actors::daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_actors::net::discovery::{Interfaces, Network};
 use flotilla_actors::net::link::Timing;
 use flotilla_actors::run::daemon_client::Client;
 use flotilla_actors::trust::identity::{Home, Identity};
 use flotilla_actors::trust::{Command, CommandError, CommandOutcome, GetStandings};
-use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkView, PeerView};
+use flotilla_messages::{Extent, Fingerprint};
 
 use crate::cable::{Cable, Cables};
 
@@ -258,6 +259,12 @@ pub fn settings(network: Network, route: Route) -> Settings {
         discovery: Some(UdpSettings { network, ..UdpSettings::default() }),
         timing,
         route,
+        work_settings: WorkSettings {
+            job_host: vec![env!("CARGO_BIN_EXE_peerd").into(), "--job-host".into()],
+            // As well as this machine can.
+            confine: Extent::Off,
+            ..WorkSettings::default()
+        },
         ..Settings::default()
     }
 }

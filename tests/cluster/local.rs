@@ -65,8 +65,8 @@ async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
     assert_eq!(overview.discovery.unwrap().port, addresses.discovery.unwrap());
     assert!(overview.statement.is_some(), "{overview:#?}");
     // How far the tests of others are confined depends on the kernel. If it confines them fully, there is no warning.
-    let of_kernel: Vec<_> = flotilla_actors::execution::confine::extent().warning().into_iter().collect();
-    assert_eq!(overview.warnings, of_kernel);
+    let caveats = overview.confinement.unwrap().caveat().iter().count();
+    assert_eq!(overview.warnings.len(), caveats, "{overview:#?}");
     let Answer::Peers { page, more } = client.ask(Question::Peers { after: None }).await.unwrap() else {
         panic!("another answer")
     };

@@ -77,6 +77,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         trials: Vec::new(),
         keys: Default::default(),
         viewer: None,
+        sandbox: None,
         peers,
         unusable_peers: Vec::new(),
         header: RunHeader::default(),

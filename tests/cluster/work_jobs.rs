@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_actors::run::daemon_client;
+use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::inputs::{Digest, PackPart, Packer};
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::port::local::{Answer, Question};
@@ -56,18 +57,11 @@ async fn written(path: PathBuf) -> String {
     }
 }
 
-async fn until_gone(pid: &str) {
+/// Waits until no process runs in this client's workspace.
+async fn until_gone(cluster: &Cluster, client: usize) {
     let mut polls = Polls::new();
-    loop {
-        let state = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        let dead = state
-            .rsplit(')')
-            .next()
-            .is_none_or(|rest| rest.trim().is_empty() || rest.trim().starts_with('Z'));
-        if dead {
-            return;
-        }
-        assert!(polls.next().await, "process {pid} lives: {state}");
+    while processes_in(&workspace(cluster, client)) > 0 {
+        assert!(polls.next().await, "a process lives");
     }
 }
 
@@ -191,10 +185,10 @@ async fn a_key_that_is_revoked_is_worked_for_no_longer() {
     let mut client = connect(&cluster, 1).await;
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "long")]));
-    let pid = written(workspace(&cluster, 1).join("pid")).await;
+    written(workspace(&cluster, 1).join("pid")).await;
     cluster.revoke(PEER, 1).await;
     client.end().await;
-    until_gone(&pid).await;
+    until_gone(&cluster, 1).await;
     let address = cluster.daemon(PEER).addresses().work;
     let again = Client::connect(cluster.peers[1].identity(), cluster.peers[PEER].fingerprint, address).await;
     assert!(again.is_err());
@@ -228,7 +222,7 @@ async fn clients_wait_in_a_queue_and_know_their_position() {
 async fn a_client_that_is_cut_off_leaves_nothing_behind_and_the_next_one_is_served() {
     let cluster = peer_of(2).await;
     let files = Files::new(&[
-        ("long", "setsid sleep 1000 & echo $! > child; echo $$ > pid; echo $TMPDIR > tmp; exec sleep 1000"),
+        ("long", "setsid sleep 1000 & echo $TMPDIR > tmp; exec sleep 1000"),
         ("good", "exit 0"),
     ]);
     let work = cluster.daemon(PEER).addresses().work;
@@ -239,18 +233,12 @@ async fn a_client_that_is_cut_off_leaves_nothing_behind_and_the_next_one_is_serv
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "long")]));
     let at = workspace(&cluster, 1);
-    let mut pids = Vec::new();
-    for file in ["pid", "child"] {
-        pids.push(written(at.join(file)).await);
-    }
     let tmp = PathBuf::from(written(at.join("tmp")).await);
-    assert!(tmp.is_dir());
+    assert!(tmp.is_dir() && processes_in(&at) >= 2);
     let mut next = connect(&cluster, 2).await;
     cluster.cable(PEER, 1, Cable::Cut);
     next.ready(&files).await;
-    for pid in pids {
-        until_gone(&pid).await;
-    }
+    until_gone(&cluster, 1).await;
     assert!(!tmp.exists());
     next.say(WorkMessage::Assign(vec![lease(1, "good")]));
     next.endings(1).await;
@@ -264,12 +252,12 @@ async fn a_daemon_that_ends_leaves_nothing_behind() {
     let mut client = connect(&cluster, 1).await;
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "long")]));
-    let pid = written(workspace(&cluster, 1).join("pid")).await;
+    written(workspace(&cluster, 1).join("pid")).await;
     cluster.down(PEER).await;
     // This is not a refusal: the peer may be back soon.
     assert!(client.end().await.to_string().contains("closed by the peer: the test says so"));
     assert_eq!(temporary(&cluster), Vec::<PathBuf>::new());
-    until_gone(&pid).await;
+    until_gone(&cluster, 1).await;
     // The store and the workspace are free for the next job.
     cluster.up(PEER).await;
     connect(&cluster, 1).await.ready(&files).await;

@@ -3,12 +3,14 @@
 #![allow(dead_code, reason = "each integration test uses its own part of this")]
 
 use std::fs;
-use std::path::PathBuf;
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use flotilla_actors::trust::identity::{Home, Ports};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 /// The path of the real binary.
 pub const PEERD: &str = env!("CARGO_BIN_EXE_peerd");
@@ -29,12 +31,16 @@ const ALONE: [&str; 9] = [
 /// A home in a temporary directory. A daemon that still runs there is killed when this is dropped.
 pub struct Machine {
     pub dir: tempfile::TempDir,
+    /// The words that start `peerd`; the last one is its path.
+    words: Vec<PathBuf>,
+    /// The user and group id of its processes, if not those of the test.
+    user: Option<u32>,
 }
 
 impl Machine {
     /// Creates a machine without a home.
     pub fn bare() -> Self {
-        Self { dir: tempfile::tempdir().unwrap() }
+        Self { dir: tempfile::tempdir().unwrap(), words: vec![PEERD.into()], user: None }
     }
 
     /// Creates a machine whose home is set up.
@@ -42,6 +48,35 @@ impl Machine {
         let machine = Self::bare();
         machine.done(&["setup"]);
         machine
+    }
+
+    /// The same for a user other than root.
+    pub fn unprivileged() -> Self {
+        if geteuid().is_root() { Self::of_user(54321) } else { Self::new() }
+    }
+
+    /// The same for this user, with a `peerd` that all users can reach. Needs root.
+    pub fn of_user(id: u32) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("peerd");
+        if fs::hard_link(PEERD, &program).is_err() {
+            // Not by this process: a child that another test starts meanwhile would keep the file busy.
+            assert!(Command::new("cp").arg(PEERD).arg(&program).status().unwrap().success());
+        }
+        chown(dir.path(), Some(id), Some(id)).unwrap();
+        let machine = Self { dir, words: vec![program], user: Some(id) };
+        machine.done(&["setup"]);
+        machine
+    }
+
+    /// From now on, starts `peerd` through a program with this first argument.
+    pub fn wrap(&mut self, program: &Path, argument: &str) {
+        self.words.splice(..0, [program.into(), argument.into()]);
+    }
+
+    /// Returns the path of this machine's `peerd`.
+    pub fn program(&self) -> &Path {
+        self.words.last().unwrap()
     }
 
     /// Creates a machine whose home is set up and whose daemon runs.
@@ -61,7 +96,11 @@ impl Machine {
 
     /// Returns the command `peerd` with these arguments and only the settings of its home.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(PEERD);
+        let mut command = Command::new(&self.words[0]);
+        command.args(&self.words[1..]);
+        if let Some(id) = self.user {
+            command.uid(id).gid(id).current_dir(self.dir.path());
+        }
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("FLOTILLA_") {
                 command.env_remove(name);

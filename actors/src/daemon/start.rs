@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Recipient};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::wire::{Hello, Limits};
-use flotilla_messages::{Fingerprint, MachineName};
+use flotilla_messages::{Extent, Fingerprint, MachineName};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::event::DaemonEvent;
@@ -19,7 +19,7 @@ use crate::daemon::pairing::{Pairing, PairingDependencies};
 use crate::daemon::registry::{PeerRegistry, SetDiscovery, ThisMachine};
 use crate::daemon::status::{self, StatusDialler, StatusHandler};
 use crate::daemon::work::{self, StorePaths, WorkHandler, WorkSettings};
-use crate::execution::confine;
+use crate::execution::confine::{Confinement, guest_user};
 use crate::kit::{DeathWatch, unix_seconds};
 use crate::net::discovery::{
     Announced, Discovery, DiscoveryError, DiscoverySetup, GetCensus, Notice, OwnState, StopDiscovery,
@@ -107,12 +107,14 @@ impl Daemon {
         let (fingerprint, key) = (identity.fingerprint(), identity.signing_key().clone());
         let trusted = TrustedKeys::default();
         let tls = PortTls::new(&key, fingerprint, &trusted)?;
-        warnings.extend(confine::extent().warning());
-        let info = info(home, &settings, fingerprint, warnings);
+        let confinement = confinement(home, &settings.work_settings, &mut warnings).await;
+        let extent = confinement.as_ref().ok().map(|confinement| confinement.extent);
+        let info = info(home, &settings, fingerprint, extent, warnings);
         // The contexts come first, because these actors need one another's addresses.
         let actors = Contexts::default();
         let open = Open::default();
-        let ports = ListenerPorts { settings: &settings, open: &open }.open_all(&tls, &actors).await?;
+        let ports =
+            ListenerPorts { settings: &settings, open: &open, extent }.open_all(&tls, &actors).await?;
         let mut addresses = ports.addresses();
         let Contexts { registry, status, local, work, pairing } = actors;
 
@@ -158,6 +160,7 @@ impl Daemon {
             jobs: settings.jobs,
             store_paths: store_paths(home, &settings.work_settings),
             settings: settings.work_settings,
+            confinement,
             dialler: work::Dialler { tls: tls.workers, settings: ports.work.settings },
         };
         let (load, work_watch) = (local.address().recipient(), watch("WorkHandler"));
@@ -260,13 +263,41 @@ fn start_trust(
     (arbiter, trust)
 }
 
+/// Returns how jobs are confined, or why they are refused. Adds a warning unless the confinement is full.
+async fn confinement(
+    home: &Home,
+    settings: &WorkSettings,
+    warnings: &mut Vec<String>,
+) -> Result<Confinement, String> {
+    match work::confinement(home.path(), settings).await {
+        Ok(best) => {
+            log::info!(target: "work", "{}", best.warning.as_deref().unwrap_or("confinement is full"));
+            warnings.extend(best.warning);
+            Ok(best.confinement)
+        }
+        Err(why) => {
+            let warning = format!("this machine refuses the tests of others: {why}");
+            log::warn!(target: "work", "{warning}");
+            warnings.push(warning);
+            Err(why)
+        }
+    }
+}
+
 /// Returns what the daemon reports about itself.
-fn info(home: &Home, settings: &Settings, fingerprint: Fingerprint, warnings: Vec<String>) -> DaemonInfo {
+fn info(
+    home: &Home,
+    settings: &Settings,
+    fingerprint: Fingerprint,
+    confinement: Option<Extent>,
+    warnings: Vec<String>,
+) -> DaemonInfo {
     DaemonInfo {
         fingerprint,
         since: SystemTime::now(),
         jobs: settings.jobs,
         warnings,
+        confinement,
         name: MachineName::new(&settings.name).shown(),
         durations: home.path().join("data/durations.sqlite"),
     }
@@ -279,6 +310,7 @@ fn store_paths(home: &Home, settings: &WorkSettings) -> StorePaths {
         work: home.path().join("work"),
         limit: settings.store_limit,
         age: settings.workspace_age,
+        user: guest_user(),
     }
 }
 
@@ -380,16 +412,20 @@ impl OpenPorts {
 struct ListenerPorts<'a> {
     settings: &'a Settings,
     open: &'a Open,
+    /// How well tests are confined; only clients learn that.
+    extent: Option<Extent>,
 }
 
 impl ListenerPorts<'_> {
     async fn open_all(&self, tls: &PortTls, actors: &Contexts) -> Result<OpenPorts, StartError> {
         let Settings { status, work, local, .. } = *self.settings;
         let status_settings = self.settings(STATUS_LIMITS);
+        let common = self.settings(Limits::ESTABLISHED);
         let work_settings = Rc::new(link::Settings {
+            hello: Hello { confinement: self.extent, ..common.hello.clone() },
             timing: link::Timing::default(),
             outgoing: WORK_OUTGOING,
-            ..(*self.settings(Limits::ESTABLISHED)).clone()
+            ..(*common).clone()
         });
         let local_settings = Rc::new(link::Settings {
             timing: link::Timing::default(),

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use actix::Message;
-use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::{CaseId, Judgement, Outcome, Output, TestCase, TestName, Unrunnable};
+use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
+use flotilla_messages::{Captured, CaseId, Judgement, Outcome, Output, TestCase, TestName, Unrunnable};
 
 /// An executor's number within one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -121,6 +121,36 @@ pub enum LeaseResult {
 }
 
 impl LeaseResult {
+    /// Joins a result from another process with its case.
+    pub fn of_ending(case: TestCase, ending: RemoteEnding) -> Self {
+        match ending {
+            RemoteEnding::Judged(run) => Self::Judged(Box::new(Judged { case, run })),
+            RemoteEnding::Failed { outcome, reason } => {
+                Self::Failed(Box::new(Failed { outcome, ..Failed::of(case, reason) }))
+            }
+            RemoteEnding::Withdrawn => Self::Withdrawn,
+            RemoteEnding::Unable { reason } => Self::Unable { reason },
+        }
+    }
+
+    /// Returns the result for a process that has the case already. The output of a test that ended as expected is left
+    /// out, unless `keep_output` is set.
+    pub fn into_ending(self, keep_output: bool) -> RemoteEnding {
+        let is_dropped = !keep_output && self.as_expected() == Some(true);
+        match self {
+            Self::Judged(judged) => {
+                let mut run = judged.run;
+                if is_dropped {
+                    (run.output.stdout, run.output.stderr) = (Captured::default(), Captured::default());
+                }
+                RemoteEnding::Judged(run)
+            }
+            Self::Failed(failed) => RemoteEnding::Failed { outcome: failed.outcome, reason: failed.reason },
+            Self::Withdrawn => RemoteEnding::Withdrawn,
+            Self::Unable { reason } => RemoteEnding::Unable { reason },
+        }
+    }
+
     /// Whether the verdict is as the status files expect; `None` if there is no verdict.
     pub fn as_expected(&self) -> Option<bool> {
         match self {

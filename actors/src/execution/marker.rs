@@ -6,13 +6,15 @@
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
+use serde::{Deserialize, Serialize};
+
 use crate::execution::executor::LeaseId;
 
 /// The name of the variable.
 pub const VARIABLE: &str = "FLOTILLA_RUN";
 
 /// A run's identity: random, so that two runs on one machine never mistake each other's processes for their own.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunId(String);
 
 impl RunId {

@@ -9,18 +9,22 @@
 //! | [`marker`] | recognises the processes of a run |
 //! | [`orphans`] | ends grandchildren that outlive their test, while the runner lives |
 //! | [`reaper`] | the process that ends everything if the runner is killed |
-//! | [`confine`] | what tests from another machine may access |
+//! | [`job_host`] | a pool in a confined process of its own |
+//! | [`confine`] | what the tests of a job host may access |
+//! | [`limits`] | how much they may use |
 //! | `scratch` | the directory of files that are put together for tests |
 //! | `procfs` | information about processes from /proc |
 //!
 //! Threads: each [`ProcessRunner`](pool::ProcessRunner) has its own thread of a `SyncArbiter`, which does nothing else
-//! while a test's process runs; the reaper is a separate process.
+//! while a test's process runs; the reaper, a job host and its supervisor are separate processes.
 //!
 //! Invariants: each lease is answered by exactly one ending; a test's processes, grandchildren included, end no later
 //! than the run.
 
 pub mod confine;
 pub mod executor;
+pub mod job_host;
+pub mod limits;
 pub mod listing;
 pub mod marker;
 pub mod orphans;

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::path::Path;
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
@@ -15,10 +16,36 @@ pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
     let read =
         File::open(format!("/proc/{pid}/environ")).and_then(|mut environ| environ.read_to_end(&mut block));
     match read {
+        Ok(0) if has_empty_environment(pid) => Mark::Foreign,
         Ok(_) => marker::find(&block, needle),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Mark::Foreign,
         Err(_) => Mark::Unknown,
     }
+}
+
+/// Whether a process runs a program that was started without any variable. In the middle of an exec, the environment
+/// seems empty too, but the program has no code yet (proc_pid_stat(5): endcode, env_start and env_end).
+fn has_empty_environment(pid: Pid) -> bool {
+    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let after_name = stat.rsplit(|byte| *byte == b')').next().unwrap_or_default();
+    let field = |number: usize| after_name.split(|byte| *byte == b' ').nth(number - 2);
+    field(27).is_some_and(|end| end != b"0") && field(50) == field(51)
+}
+
+/// Returns the children of a thread, given by its directory, oldest first.
+pub(crate) fn children(thread: &Path) -> Vec<Pid> {
+    pids(&fs::read(thread.join("children")).unwrap_or_default()).collect()
+}
+
+/// Returns the children of this thread. The main thread of a subreaper also has the orphans.
+pub(crate) fn own_children() -> Vec<Pid> {
+    children("/proc/thread-self".as_ref())
+}
+
+/// Parses a list of children.
+pub(crate) fn pids(list: &[u8]) -> impl Iterator<Item = Pid> {
+    let words = list.split(|byte| !byte.is_ascii_digit());
+    words.filter_map(|word| Pid::from_raw(std::str::from_utf8(word).ok()?.parse().ok()?))
 }
 
 /// Returns all processes.

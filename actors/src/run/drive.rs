@@ -15,6 +15,7 @@ use super::event::RunEvent;
 use super::options::{RunError, RunOptions};
 use super::peers::{Nobody, Peers, StopPeers};
 use super::request::StopRequest;
+use super::sandbox::{Sandbox, SandboxOptions, SandboxPool};
 use super::stop::StopSource;
 use super::terminal::{LOOK, Looked, RunTerminal};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
@@ -104,8 +105,6 @@ pub async fn drive(
         Peers::new(peers, &options, Arc::clone(&cases), scheduler, aggregator, without_us)
     });
     let scratch_dir = scratch::of(&run);
-    // Without a queue, the verdict on a test is shown before the next one prints.
-    let is_viewed = options.viewer.is_some();
     let owner = events.clone();
     let trial_failed = move |reason| {
         let _ = owner.send(RunEvent::TrialFailed(reason));
@@ -119,25 +118,14 @@ pub async fn drive(
         writes_expected: options.writes_expected,
         orphans,
         scratch: scratch_dir.clone(),
-        sandbox: None,
+        client: None,
         trials: Trials::new(options.trials, trial_failed),
         viewer: options.viewer.take(),
     };
-    let (join, control) = match jobs {
-        Some(jobs) => {
-            let pool = LocalPool::new(LOCAL, jobs, setup, cases, scheduler.clone().recipient())
-                .map_err(|source| RunError::Prepare { what: "start threads for tests", source })?;
-            let control = pool.control();
-            let join = Join {
-                executor: LOCAL,
-                place: Place::Local,
-                credit: if is_viewed { jobs.get() } else { LocalPool::credit(jobs) },
-                max_heavy: options.max_heavy,
-                orders: pool.start().recipient(),
-            };
-            (join, Some(control))
-        }
-        None => (Nobody::join(LOCAL), None),
+    let LocalExecutor { join, control, sandbox } = match jobs {
+        Some(jobs) => start_local(jobs, options.max_heavy, setup, options.sandbox, cases, &scheduler)
+            .map_err(|source| RunError::Prepare { what: "start the pool for tests", source })?,
+        None => LocalExecutor { join: Nobody::join(LOCAL), control: None, sandbox: None },
     };
     // The lister finds tests during this wait.
     if let Some(Err(error)) = reaper.as_mut().map(|guard| guard.wait_ready(REAPER_START)) {
@@ -148,13 +136,20 @@ pub async fn drive(
         aggregator.do_send(AggregatorMsg::notice(notice));
     }
     let peers = peers.map(Actor::start);
-    let (control_of_tests, reaper_of_run) = (control.as_deref(), reaper.as_mut());
-    let terminal =
-        RunTerminal { suspend_signal, control: control_of_tests, reaper: reaper_of_run, aggregator };
+    let terminal = RunTerminal {
+        suspend_signal,
+        control: control.as_deref(),
+        sandbox: sandbox.as_deref(),
+        reaper: reaper.as_mut(),
+        aggregator,
+    };
     let result = until_over(&mut incoming, &timer, &scheduler, terminal).await;
     // Kill the tests first: the waits below may take a while.
     if let Some(control) = &control {
         control.stop(true);
+    }
+    if let Some(sandbox) = &sandbox {
+        sandbox.host.end().await;
     }
     if let Some(peers) = peers {
         let _ = peers.send(StopPeers).await;
@@ -162,6 +157,42 @@ pub async fn drive(
     clean_up(control.as_deref(), reaper);
     scratch::remove(&scratch_dir);
     result
+}
+
+/// This machine's executor, with the means to stop its tests: those of a pool in this process, or of a sandbox.
+struct LocalExecutor {
+    join: Join,
+    control: Option<Arc<Control>>,
+    sandbox: Option<Rc<Sandbox>>,
+}
+
+fn start_local(
+    jobs: NonZeroUsize,
+    max_heavy: usize,
+    setup: Setup,
+    sandbox: Option<SandboxOptions>,
+    cases: Arc<dyn Cases>,
+    scheduler: &Addr<Scheduler>,
+) -> std::io::Result<LocalExecutor> {
+    // Without a queue, the verdict on a test is shown before the next one prints.
+    let credit = if setup.viewer.is_some() { jobs.get() } else { LocalPool::credit(jobs) };
+    let join = |orders| Join { executor: LOCAL, place: Place::Local, credit, max_heavy, orders };
+    let events = scheduler.clone().recipient();
+    Ok(match sandbox {
+        Some(options) => {
+            let sandbox = Rc::new(Sandbox::start(LOCAL, jobs, setup, options, events)?);
+            let pool = SandboxPool::new(Rc::clone(&sandbox), cases)?;
+            LocalExecutor { control: None, sandbox: Some(sandbox), join: join(pool.start().recipient()) }
+        }
+        None => {
+            let pool = LocalPool::new(LOCAL, jobs, setup, cases, events)?;
+            LocalExecutor {
+                control: Some(pool.control()),
+                sandbox: None,
+                join: join(pool.start().recipient()),
+            }
+        }
+    })
 }
 
 /// Sets up the handling of processes that leave their test's group, and the reaper that kills all processes if this one

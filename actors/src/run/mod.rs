@@ -17,6 +17,7 @@
 //! | [`daemon_client`] | the client side of the Local port |
 //! | `drive` | [`run`]: builds everything, waits for the end, cleans up |
 //! | `peers` | starts and ends the proxies of peers, and decides when a peer is dialled again |
+//! | `sandbox` | this machine's executor if its tests are confined |
 //! | `options` | the options and errors of a run |
 //! | `request`, `stop` | requests to stop, and what causes them: signals, a reader that has left |
 //! | `terminal` | the user at the terminal: keys, and Ctrl-Z |
@@ -39,6 +40,7 @@ mod options;
 mod peers;
 pub mod proxy;
 mod request;
+mod sandbox;
 pub mod scheduler;
 mod stop;
 mod suspend_signal;
@@ -50,5 +52,6 @@ pub use drive::{drive, run};
 pub use event::RunEvent;
 pub use options::{PeersOptions, RunError, RunOptions};
 pub use request::StopRequest;
+pub use sandbox::SandboxOptions;
 pub use stop::StopSource;
 pub use terminal::TypedKeys;

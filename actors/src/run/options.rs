@@ -16,6 +16,7 @@ use crate::net::link::Timing;
 use crate::run::daemon_client::DaemonSession;
 use crate::run::history::DurationEstimates;
 use crate::run::proxy::Target;
+use crate::run::sandbox::SandboxOptions;
 use crate::run::terminal::TypedKeys;
 use crate::trust::identity::Identity;
 
@@ -70,6 +71,8 @@ pub struct RunOptions {
     pub keys: TypedKeys,
     /// Shows what tests on this machine print at once.
     pub viewer: Option<Arc<dyn OutputViewer>>,
+    /// How the tests on this machine are confined, if they are.
+    pub sandbox: Option<SandboxOptions>,
     /// The peers that may run tests as well.
     pub peers: Option<PeersOptions>,
     /// Known peers that cannot be used: name and reason. Only for the reports.

@@ -7,6 +7,7 @@ use flotilla_messages::{Asked, EventKind};
 use rustix::termios::LocalModes;
 use tokio::sync::oneshot;
 
+use super::sandbox::Sandbox;
 use super::suspend_signal::SuspendSignal;
 use crate::execution::pool::Control;
 use crate::execution::reaper::{ReaperGuard, TerminalModes};
@@ -74,6 +75,7 @@ pub(super) struct Looked {
 pub(super) struct RunTerminal<'a> {
     pub(super) suspend_signal: SuspendSignal,
     pub(super) control: Option<&'a Control>,
+    pub(super) sandbox: Option<&'a Sandbox>,
     pub(super) reaper: Option<&'a mut ReaperGuard>,
     pub(super) aggregator: Addr<ResultAggregator>,
 }
@@ -89,7 +91,10 @@ impl RunTerminal<'_> {
         for key in keys(&typed) {
             let asked = match key {
                 Key::Tests => {
-                    let outputs = self.control.map(Control::outputs).unwrap_or_default();
+                    let outputs = match self.sandbox {
+                        Some(sandbox) => sandbox.outputs().await,
+                        None => self.control.map(Control::outputs).unwrap_or_default(),
+                    };
                     AggregatorMsg::ShowRunning(outputs)
                 }
                 Key::Counts => AggregatorMsg::Event(EventKind::Asked(Asked::Counts)),
@@ -110,12 +115,18 @@ impl RunTerminal<'_> {
         let (resume, resumed) = oneshot::channel();
         let _ = self.aggregator.send(Pause { resumed }).await;
         let begun = Instant::now();
+        if let Some(sandbox) = self.sandbox {
+            sandbox.host.pause().await;
+        }
         let tests = self.control.map(Control::pause);
         if let Some(guard) = &mut self.reaper {
             guard.restore_terminal();
         }
         self.suspend_signal.suspend();
         drop(tests);
+        if let Some(sandbox) = self.sandbox {
+            sandbox.host.resume();
+        }
         let paused = begun.elapsed();
         let _ = resume.send(paused);
         paused

@@ -6,8 +6,11 @@ use std::num::{NonZeroU16, NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_actors::execution::confine::JobNetwork;
+use flotilla_actors::execution::limits::JobLimits;
 use flotilla_actors::net::discovery::Network;
 use flotilla_actors::trust::Policy;
+use flotilla_messages::Extent;
 use log::LevelFilter;
 
 use crate::host;
@@ -71,6 +74,20 @@ options! {
         [harmless] pub store_limit: NonZeroU32,
         /// Days without a connection after which a peer's workspace is removed.
         [harmless] pub workspace_days: NonZeroU16,
+        /// The least confinement that this machine accepts for peers' tests: full, partial or off. The best that works is used.
+        [program] pub confine: LeastConfinement,
+        /// The network of peers' tests: none, loopback (one of their own) or host.
+        [network] pub network: TestNetwork,
+        /// Memory in MiB that all tests of a job may use together [default: three quarters of this machine's].
+        [harmless] pub max_memory: Option<NonZeroU32>,
+        /// Maximum number of processes and threads of a job [default: 1024, and 128 for each test that runs at once].
+        [harmless] pub max_processes: Option<NonZeroU32>,
+        /// Disk space in MiB for the files that the tests of a job write [default: 8192].
+        [harmless] pub max_disk: Option<NonZeroU32>,
+        /// A job ends if fewer MiB are free on the disk; at most 5 % of its size count [default: 1024].
+        [harmless] pub min_free_disk: Option<u32>,
+        /// Maximum duration of a job in seconds [default: 21600, six hours].
+        [harmless] pub max_job_seconds: Option<NonZeroU32>,
         /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the runner's harmless ones.
         [program, table] pub env: BTreeMap<String, String>,
     }
@@ -142,6 +159,52 @@ options! {
     }
 }
 
+/// The least confinement of tests that a machine accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum LeastConfinement {
+    /// Namespaces, Landlock and seccomp.
+    Full,
+    /// Landlock and seccomp are enough.
+    Partial,
+    /// Tests run even if they cannot be confined.
+    Off,
+}
+
+impl From<LeastConfinement> for Extent {
+    fn from(least: LeastConfinement) -> Self {
+        match least {
+            LeastConfinement::Full => Self::Full,
+            LeastConfinement::Partial => Self::Partial,
+            LeastConfinement::Off => Self::Off,
+        }
+    }
+}
+
+/// The network of peers' tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum TestNetwork {
+    /// Neither IPv4 nor IPv6.
+    None,
+    /// A loopback interface that only the job has.
+    Loopback,
+    /// The network of this machine.
+    Host,
+}
+
+impl From<TestNetwork> for JobNetwork {
+    fn from(network: TestNetwork) -> Self {
+        match network {
+            TestNetwork::None => Self::None,
+            TestNetwork::Loopback => Self::Loopback,
+            TestNetwork::Host => Self::Host,
+        }
+    }
+}
+
 /// A log level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -180,6 +243,13 @@ impl Default for Work {
             jobs: None,
             store_limit: NonZeroU32::MIN.saturating_add(9),
             workspace_days: NonZeroU16::MIN.saturating_add(13),
+            confine: LeastConfinement::Partial,
+            network: TestNetwork::Loopback,
+            max_memory: None,
+            max_processes: None,
+            max_disk: None,
+            min_free_disk: None,
+            max_job_seconds: None,
             env: BTreeMap::new(),
         }
     }
@@ -249,6 +319,20 @@ impl Work {
     pub fn jobs(&self) -> u16 {
         let processors = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         self.jobs.map_or_else(|| u16::try_from(processors()).unwrap_or(u16::MAX), NonZeroU16::get)
+    }
+
+    /// The limits of each job.
+    pub fn limits(&self) -> JobLimits {
+        let default = JobLimits::for_slots(self.jobs());
+        let number = |value: NonZeroU32| u64::from(value.get());
+        JobLimits {
+            memory: self.max_memory.map_or(default.memory, |mib| number(mib) << 20),
+            processes: self.max_processes.map_or(default.processes, number),
+            disk: self.max_disk.map_or(default.disk, |mib| number(mib) << 20),
+            free_disk: self.min_free_disk.map_or(default.free_disk, |mib| u64::from(mib) << 20),
+            time: self.max_job_seconds.map(number).map_or(default.time, Duration::from_secs),
+            ..default
+        }
     }
 
     /// The store's limit, in bytes.
@@ -329,6 +413,12 @@ mod tests {
     /// With the keys that have no fixed default, as in the example file.
     fn complete(mut settings: Settings) -> Settings {
         settings.work.jobs = NonZeroU16::new(8);
+        let limits = settings.work.limits();
+        settings.work.max_memory = NonZeroU32::new(12288);
+        settings.work.max_processes = NonZeroU32::new(limits.processes as u32);
+        settings.work.max_disk = NonZeroU32::new((limits.disk >> 20) as u32);
+        settings.work.min_free_disk = Some((limits.free_disk >> 20) as u32);
+        settings.work.max_job_seconds = NonZeroU32::new(limits.time.as_secs() as u32);
         settings.discovery.name = Some("build7".to_owned());
         settings
     }

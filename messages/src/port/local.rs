@@ -255,6 +255,8 @@ pub struct Overview {
     pub trusted: u32,
     /// Warnings for the user, each a sentence.
     pub warnings: Vec<String>,
+    /// How well it confines the tests of clients; `None` if it refuses to run any.
+    pub confinement: Option<crate::Extent>,
     /// The name under which other machines see it.
     #[serde(default)]
     pub name: Option<String>,

@@ -9,6 +9,8 @@ use std::fmt;
 use serde::de::{Error, Unexpected};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::Extent;
+
 /// The first field of Hello, which distinguishes an old peer from another program on the port.
 const MAGIC: &str = "flotilla";
 
@@ -81,6 +83,9 @@ pub struct Hello {
     /// At the end that dialled: whether the link is for pairing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pairing: bool,
+    /// On a peer's Work port: how well it confines tests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confinement: Option<Extent>,
 }
 
 impl Hello {
@@ -95,6 +100,7 @@ impl Hello {
             jobs,
             name: String::new(),
             pairing: false,
+            confinement: None,
         }
     }
 }
@@ -149,6 +155,7 @@ mod tests {
             jobs: 8,
             name: String::new(),
             pairing: false,
+            confinement: None,
         }
     }
 

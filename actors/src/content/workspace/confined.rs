@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 
 use flotilla_messages::inputs::Target;
-use rustix::fs::{self, AtFlags, CWD, Dir, FileType, Mode, OFlags, RawMode, Stat};
+use rustix::fs::{self, AtFlags, CWD, Dir, FileType, Gid, Mode, OFlags, RawMode, Stat, Uid};
 use rustix::io::Errno;
 
 use super::state::Stamp;
@@ -59,6 +59,30 @@ pub(super) fn set_directory_mode(directory: impl AsFd) -> Result<(), Errno> {
         return Ok(());
     }
     fs::fchmod(directory, Mode::from_raw_mode(DIRECTORY_MODE))
+}
+
+/// Gives a file or directory to the user and group with this id, if there is one.
+pub(super) fn give(file: impl AsFd, owner: Option<u32>) -> Result<(), Errno> {
+    match owner {
+        Some(id) if fs::fstat(&file)?.st_uid != id => {
+            fs::fchown(file, Some(Uid::from_raw(id)), Some(Gid::from_raw(id)))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Removes a directory that tests wrote to, however deep it is and whatever permissions they took away.
+///
+/// # Errors
+/// An error of the system. A missing directory is none.
+pub fn remove_tree(path: &Path) -> io::Result<()> {
+    let directory = match open_directory(CWD, path.as_os_str().as_encoded_bytes()) {
+        Err(Errno::NOENT) => return Ok(()),
+        opened => opened?,
+    };
+    fs::fchmod(&directory, Mode::RWXU)?;
+    Trash::new(directory).empty()?;
+    std::fs::remove_dir(path)
 }
 
 /// Returns the names in a directory, sorted.

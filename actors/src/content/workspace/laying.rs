@@ -50,6 +50,8 @@ pub struct Laying {
     /// The places of the files that must still be written, by blob.
     wanted: BTreeMap<Digest, Vec<FilePlace>>,
     share_blocks: AtomicBool,
+    /// The user and group id of files and directories, if not those of this process.
+    owner: Option<u32>,
 }
 
 /// The place of a file: the index of its directory in the tree, and of its entry in that directory.
@@ -93,6 +95,7 @@ impl Laying {
         root_path: PathBuf,
         trash: Trash,
         before: &FileTable,
+        owner: Option<u32>,
     ) -> Result<Self, WorkspaceError> {
         let mut laying = Self {
             tree: Survey::default(),
@@ -103,6 +106,7 @@ impl Laying {
             updated: Updated::default(),
             wanted: BTreeMap::new(),
             share_blocks: AtomicBool::new(true),
+            owner,
         };
         laying.compare(&tree, before)?;
         laying.tree = tree;
@@ -195,7 +199,7 @@ impl Laying {
 
     /// Creates directories and links, removes what the tree does not have, and records which files must be written.
     fn compare(&mut self, tree: &Survey, before: &FileTable) -> Result<(), WorkspaceError> {
-        let Self { root, root_path, trash, state, updated, wanted, .. } = self;
+        let Self { root, root_path, trash, state, updated, wanted, owner, .. } = self;
         // The directories on the path to the current one. In a survey, each directory comes after its parent.
         let mut way: Vec<OwnedFd> = Vec::new();
         for (directory, place) in tree.directories.iter().enumerate() {
@@ -210,6 +214,7 @@ impl Laying {
                 }
             };
             confined::set_directory_mode(&opened).map_err(failed)?;
+            confined::give(&opened, *owner).map_err(failed)?;
             let names = confined::names(&opened).map_err(failed)?;
             for name in &names {
                 if place.directory.get(name).is_none() {
@@ -238,6 +243,7 @@ impl Laying {
                                 && there.is_some_and(|stat| {
                                     confined::is_file(&stat, confined::file_mode(*executable))
                                         && confined::stamp(&stat) == kept.stamp
+                                        && owner.is_none_or(|owner| stat.st_uid == owner)
                                 })
                         });
                         if let Some(kept) = kept {
@@ -304,7 +310,7 @@ impl Laying {
         let mut write = |job: &FileToWrite<'j>| -> io::Result<Written> {
             let directory = directory.as_ref().map_err(|error| *error)?;
             let entry = self.entry(job.spot).ok_or(Errno::NOENT)?;
-            write_file(directory, entry, job, &mut buffer, &self.share_blocks)
+            write_file(directory, entry, job, &mut buffer, &self.share_blocks, self.owner)
         };
         let write = |job: &FileToWrite<'j>| {
             let written = write(job).map_err(|error| {
@@ -344,10 +350,12 @@ fn write_file(
     job: &FileToWrite<'_>,
     buffer: &mut Vec<u8>,
     share_blocks: &AtomicBool,
+    owner: Option<u32>,
 ) -> io::Result<Written> {
     let EntryKind::File { executable, .. } = entry.node else { return Err(Errno::INVAL.into()) };
     let name = entry.name.as_bytes();
     let done = |file: &File| -> io::Result<Written> {
+        confined::give(file, owner)?;
         let stamp = confined::finish(file, executable)?;
         Ok(Written::Done(KeptFile { digest: job.digest, executable, stamp }))
     };

@@ -39,6 +39,7 @@ mod state;
 mod tests;
 mod update;
 
+pub use confined::remove_tree;
 pub use error::WorkspaceError;
 pub use laying::{Laying, Updated};
 pub use update::Workspace;

@@ -29,6 +29,7 @@ pub struct Workspace {
     boot: String,
     /// The lock file, locked while the workspace is open.
     lock: File,
+    owner: Option<u32>,
 }
 
 impl Workspace {
@@ -54,9 +55,17 @@ impl Workspace {
         let opened = confined::open_top(&path).map_err(WorkspaceError::io("open", &path))?;
         let boot = boot_id();
         let state = FileTable::load(&path.join("state"), &boot);
-        let workspace = Self { root_path: path.join("root"), path, dir: opened, state, boot, lock };
+        let workspace =
+            Self { root_path: path.join("root"), path, dir: opened, state, boot, lock, owner: None };
         workspace.trash()?.empty().map_err(WorkspaceError::io("empty", &workspace.path))?;
         Ok(workspace)
+    }
+
+    /// Sets the user and group id of everything that is laid out. Needs root. `None`: those of this process.
+    #[must_use]
+    pub fn owned_by(mut self, owner: Option<u32>) -> Self {
+        self.owner = owner;
+        self
     }
 
     /// Returns when the workspace in this directory was last opened or changed; `None` if it has no workspace.
@@ -101,7 +110,7 @@ impl Workspace {
         let mut trash = self.trash()?;
         let root = confined::enter(&self.dir, b"root", &mut trash)
             .map_err(WorkspaceError::io("open", &self.root_path))?;
-        Laying::begin(tree, root, self.root_path.clone(), trash, &self.state)
+        Laying::begin(tree, root, self.root_path.clone(), trash, &self.state, self.owner)
     }
 
     /// Writes the files that were not [taken](Laying::take) yet from the store, and saves the state of the workspace.

@@ -39,6 +39,8 @@ pub struct DaemonInfo {
     pub jobs: u16,
     /// Warnings for the user, each a sentence.
     pub warnings: Vec<String>,
+    /// How well tests of clients are confined; `None` if they are refused.
+    pub confinement: Option<flotilla_messages::Extent>,
     /// The name under which other machines see this one.
     pub name: Option<String>,
     /// The file in which durations of tests are stored.
@@ -325,6 +327,7 @@ impl LocalHandler {
             statement: shown.standings.statement,
             trusted: u32::try_from(shown.standings.trusted).unwrap_or(u32::MAX),
             warnings,
+            confinement: self.info.confinement,
             name: self.info.name.clone(),
         }
     }

@@ -18,11 +18,13 @@ use tokio::sync::oneshot;
 
 use super::fetch::{Dialler, FetchRequest, Fetcher, StopFetch};
 use super::input_store::{CleanUp, InputStore, Laid, LayOut, Put, StoreError, SurveyInputs};
-use super::job::{Job, Place, Preparation};
+use super::job::{Place, host_setup};
 use super::messages::{FetchEnded, SessionEvent};
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
-use crate::execution::executor::{ExecutorEvent, ExecutorEventKind};
+use crate::execution::confine::Confinement;
+use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
+use crate::execution::job_host::{HostOwner, JobHost};
 use crate::execution::marker::RunId;
 use crate::kit::runtime;
 use crate::kit::shell::{CoreActor, Timed, Timer};
@@ -49,6 +51,8 @@ pub struct SessionDeps {
     pub inputs: Addr<InputStore>,
     /// The settings of the Work port.
     pub settings: Rc<WorkSettings>,
+    /// How jobs are confined, or why they are refused.
+    pub confinement: Result<Confinement, String>,
     /// Number of tests that run at a time.
     pub jobs: NonZeroUsize,
     /// How other peers are dialled.
@@ -76,11 +80,9 @@ pub struct WorkSession {
     arriving: Option<Pack>,
     /// Completes when the latest pack that was sent to the store is stored.
     storing: Option<oneshot::Receiver<()>>,
-    job: Option<Job>,
+    job: Option<JobHost>,
     /// The actors that fetch blobs from other peers.
     fetchers: Vec<Addr<Fetcher>>,
-    /// True while the job's preparation runs on another thread.
-    preparing: bool,
     /// True once the cleanup has begun.
     ending: bool,
     /// True once the cleanup is complete.
@@ -108,7 +110,6 @@ impl WorkSession {
             storing: None,
             job: None,
             fetchers: Vec::new(),
-            preparing: false,
             ending: false,
             ended: false,
             since: reactor_now(),
@@ -130,6 +131,10 @@ impl WorkSession {
 
     fn survey(&mut self, context: &mut Context<Self>) {
         let Some(packet) = &self.packet else { return };
+        if let Err(reason) = &self.deps.confinement {
+            // Before the client sends its inputs in vain.
+            return context.notify(SessionInput(Input::Broken(reason.clone())));
+        }
         let survey = SurveyInputs { client: self.client.key, root: packet.root };
         let asked = wrap_future::<_, Self>(self.deps.inputs.send(survey));
         context.spawn(asked.map(|answer, this, context| {
@@ -184,34 +189,16 @@ impl WorkSession {
         if self.core.is_over() || !runtime::is_there() {
             return;
         }
-        let Some(packet) = &self.packet else { return };
-        let session = context.address().recipient();
-        let SessionDeps { settings, jobs, .. } = &self.deps;
-        let started = Job::start(run, packet, place, settings, *jobs, session);
-        let preparation = match started {
-            Ok((job, preparation)) => {
-                self.job = Some(job);
-                preparation
-            }
-            Err(error) => {
-                let reason = format!("cannot prepare for running tests: {error}");
-                return self.input(Input::Broken(reason), context);
-            }
-        };
-        self.preparing = true;
-        let carried_out = actix_rt::task::spawn_blocking(|| Preparation::carry_out(preparation));
-        context.spawn(wrap_future::<_, Self>(carried_out).map(|carried_out, this, context| {
-            this.preparing = false;
-            let (guard, probed) =
-                carried_out.unwrap_or_else(|_| (None, Err("internal error: the probe failed".into())));
-            if let Some(job) = &mut this.job {
-                job.guarded(guard);
-            }
-            if this.core.is_over() {
-                return this.end(context);
-            }
-            this.input(probed.map_or_else(Input::Broken, |()| Input::Prepared), context);
-        }));
+        let SessionDeps { settings, jobs, confinement, .. } = &self.deps;
+        let (Some(packet), Ok(confinement)) = (&self.packet, confinement) else { return };
+        let setup = host_setup(run, packet, place, settings, *jobs, confinement.clone());
+        let session = context.address();
+        let owner =
+            HostOwner::of(move |kind| session.do_send(ExecutorEvent { executor: ExecutorId(0), kind }));
+        match JobHost::start(&settings.job_host, &setup, owner) {
+            Ok(job) => self.job = Some(job),
+            Err(error) => self.input(Input::Broken(format!("cannot start a job host: {error}")), context),
+        }
     }
 
     /// Returns the input for an input store that has died. Without that actor, this daemon is useless.
@@ -222,10 +209,7 @@ impl WorkSession {
     /// Ends what is running. When nothing is left, the next client's turn comes.
     fn end(&mut self, context: &mut Context<Self>) {
         self.fetchers.drain(..).for_each(|fetcher| fetcher.do_send(StopFetch));
-        if let Some(job) = &self.job {
-            job.stop();
-        }
-        if self.preparing || self.ending {
+        if self.ending {
             return;
         }
         self.ending = true;
@@ -233,8 +217,7 @@ impl WorkSession {
         let inputs = self.deps.inputs.clone();
         let cleaned = async move {
             if let Some(job) = job {
-                // A panic there needs no handling: it drops the guard, and the reaper does the rest.
-                let _ = actix_rt::task::spawn_blocking(move || job.clean_up()).await;
+                job.end().await;
             }
             inputs.send(CleanUp).await.is_ok()
         };
@@ -301,7 +284,11 @@ impl CoreActor for WorkSession {
             Effect::Prepare => self.lay_out(context),
             Effect::Run(leases) => {
                 if let Some(job) = &self.job {
-                    job.run(leases);
+                    // The session's credit limits the number of leases.
+                    for lease in leases {
+                        let urgent = lease.case.is_awaited();
+                        job.run(lease, urgent);
+                    }
                 }
             }
             Effect::Withdraw(leases) => {
@@ -395,9 +382,8 @@ impl Handler<ExecutorEvent> for WorkSession {
             ExecutorEventKind::Queued { .. } => return,
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
-            ExecutorEventKind::Ready { .. } | ExecutorEventKind::Suspected | ExecutorEventKind::Recovered => {
-                return;
-            }
+            ExecutorEventKind::Ready { .. } => Input::Prepared,
+            ExecutorEventKind::Suspected | ExecutorEventKind::Recovered => return,
         };
         self.input(input, context);
     }

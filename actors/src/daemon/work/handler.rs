@@ -27,6 +27,7 @@ use super::settings::WorkSettings;
 use crate::content::engine::Host;
 use crate::daemon::DaemonEvent;
 use crate::daemon::status::{GetListenerState, ListenerState};
+use crate::execution::confine::Confinement;
 use crate::kit::shell::CoreActor;
 use crate::kit::{DeathWatch, reactor_now};
 use crate::net::link::{
@@ -51,6 +52,8 @@ pub struct WorkDependencies {
     pub store_paths: StorePaths,
     /// The settings of the Work port.
     pub settings: WorkSettings,
+    /// How jobs are confined, or why they are refused.
+    pub confinement: Result<Confinement, String>,
     /// How other peers are dialled.
     pub dialler: Dialler,
 }
@@ -114,14 +117,22 @@ impl WorkHandler {
         load: Recipient<ClientLoad>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let WorkDependencies { own, trusted, jobs, store_paths, settings, dialler } = dependencies;
+        let WorkDependencies { own, trusted, jobs, store_paths, settings, confinement, dialler } =
+            dependencies;
         let inputs = SyncArbiter::start(1, move || InputStore::new(store_paths.clone()));
         let threads = NonZeroUsize::new(jobs.into()).unwrap_or(NonZeroUsize::MIN);
         Self {
             own,
             jobs,
             host: Arc::new(Host::detect()),
-            deps: SessionDeps { trusted, inputs, settings: Rc::new(settings), jobs: threads, dialler },
+            deps: SessionDeps {
+                trusted,
+                inputs,
+                settings: Rc::new(settings),
+                confinement,
+                jobs: threads,
+                dialler,
+            },
             served: Rc::new(()),
             claimed: 0,
             queue: ClientQueue::default(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -15,7 +15,7 @@ use flotilla_messages::inputs::{
 };
 
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
-use crate::content::workspace::{Laying, Workspace, WorkspaceError};
+use crate::content::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
 
 /// The maximum number of workspaces kept: a hundred clients with 500 MiB each would fill a disk too.
 pub const MOST_WORKSPACES: usize = 32;
@@ -31,6 +31,8 @@ pub struct StorePaths {
     pub limit: u64,
     /// Workspaces that were not used for this long are removed. At most `MOST_WORKSPACES` are kept in any case.
     pub age: Duration,
+    /// The user and group id of tests, if not those of this process.
+    pub user: Option<u32>,
 }
 
 /// The reason why a job's inputs cannot be provided. Its text reads well after "cannot work for you: ".
@@ -189,6 +191,8 @@ struct StoreJob {
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
     laying: Option<Laying>,
+    /// The tree that tests run in, once it is laid out.
+    laid: Option<Tree>,
     tmp: Option<PathBuf>,
 }
 
@@ -203,12 +207,7 @@ impl InputStore {
     fn store(&mut self) -> Result<&mut BlobStore, StoreError> {
         if self.store.is_none() {
             let store = BlobStore::open(&self.paths.blobs, self.paths.limit)?;
-            let tmp = self.paths.work.join("tmp");
-            if let Err(source) = fs::remove_dir_all(&tmp)
-                && source.kind() != io::ErrorKind::NotFound
-            {
-                log::warn!(target: "work", "cannot remove {}: {source}", tmp.display());
-            }
+            remove(&self.paths.work.join("tmp"));
             self.store = Some(store);
             self.sweep();
         }
@@ -225,8 +224,17 @@ impl InputStore {
             let owner = Owner(self.jobs);
             let wanted = BTreeMap::new();
             let (workspace, laying) = (None, None);
-            self.job =
-                Some(StoreJob { owner, client, root, pin: None, wanted, workspace, laying, tmp: None });
+            self.job = Some(StoreJob {
+                owner,
+                client,
+                root,
+                pin: None,
+                wanted,
+                workspace,
+                laying,
+                laid: None,
+                tmp: None,
+            });
         }
         let job = self.job.as_mut().ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
@@ -256,7 +264,9 @@ impl InputStore {
         job.wanted = files_wanted(&files, &found);
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
-            none => none.insert(Workspace::open(work(&self.paths)?.join(job.client.to_string()))?),
+            none => none.insert(
+                Workspace::open(work(&self.paths)?.join(job.client.to_string()))?.owned_by(self.paths.user),
+            ),
         };
         job.laying = Some(workspace.begin(found)?);
         Ok(files)
@@ -316,6 +326,14 @@ impl InputStore {
         let (Some(workspace), Some(laying)) = (&mut job.workspace, job.laying.take()) else {
             return Err(StoreError::NoJob);
         };
+        if let Some(user) = self.paths.user {
+            admit(user, workspace.root(), &tmp).map_err(|source| StoreError::Io {
+                doing: "open to tests",
+                path: self.paths.work.clone(),
+                source,
+            })?;
+        }
+        job.laid = Some(laying.tree().clone());
         match workspace.finish(laying, store) {
             Ok(updated) => {
                 log::debug!(target: "work", "the workspace of {}: {updated:?}", job.client);
@@ -363,10 +381,12 @@ impl InputStore {
         if let Some(tmp) = &job.tmp {
             remove(tmp);
         }
-        if let (Some(mut workspace), Some(laying)) = (job.workspace, job.laying)
-            && let Err(error) = workspace.leave(laying)
+        if let Some(mut workspace) = job.workspace
+            // Beginning again removes what tests have added or changed.
+            && let Some(laying) = job.laying.map(Ok).or_else(|| Some(workspace.begin(job.laid?)))
+            && let Err(error) = laying.and_then(|laying| workspace.leave(laying))
         {
-            log::warn!(target: "work", "the inputs received for {} will be written again next time: {error}", job.client);
+            log::warn!(target: "work", "cannot clean up the workspace of {}: {error}", job.client);
         }
         if let Some(store) = &mut self.store {
             store.abandon(job.owner);
@@ -410,25 +430,19 @@ fn make_directory(path: &Path) -> Result<(), StoreError> {
     made.map_err(|source| StoreError::Io { doing: "create the directory", path: path.to_owned(), source })
 }
 
-/// Removes a directory that tests wrote to. They may have taken away the permission to read it.
-fn remove(tmp: &Path) {
-    use std::os::unix::fs::PermissionsExt;
-    if fs::remove_dir_all(tmp).is_ok() {
-        return;
-    }
-    for entry in walkdir::WalkDir::new(tmp) {
-        // `WalkDir` yields a directory before it reads it, so the permission is restored in time.
-        if let Ok(entry) = entry
-            && entry.file_type().is_dir()
-        {
-            let _ = fs::set_permissions(entry.path(), fs::Permissions::from_mode(0o700));
-        }
-    }
-    match fs::remove_dir_all(tmp) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            log::warn!(target: "work", "cannot remove {}: {error}", tmp.display());
-        }
-        _ => {}
+/// Gives the temporary directory to the user of the tests, and lets that user pass through the directories above it and
+/// above the root: without a mount namespace, there is no other way in.
+fn admit(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
+    chown(tmp, Some(user), Some(user))?;
+    tmp.ancestors().skip(1).take(2).chain(root.parent()).try_for_each(|above| {
+        chown(above, None, Some(user))?;
+        fs::set_permissions(above, fs::Permissions::from_mode(0o710))
+    })
+}
+
+fn remove(dir: &Path) {
+    if let Err(error) = remove_tree(dir) {
+        log::warn!(target: "work", "cannot remove {}: {error}", dir.display());
     }
 }
 
@@ -523,8 +537,13 @@ mod tests {
         };
         let (young, old) = (make(1, day), make(2, 3 * day));
         fs::create_dir_all(work.join("notes")).unwrap();
-        let mut inputs =
-            InputStore::new(StorePaths { blobs, work: work.clone(), limit: 1 << 20, age: 2 * day });
+        let mut inputs = InputStore::new(StorePaths {
+            user: None,
+            blobs,
+            work: work.clone(),
+            limit: 1 << 20,
+            age: 2 * day,
+        });
         inputs.store().unwrap();
         assert!(young.exists() && !old.exists() && work.join("notes").exists());
         let many: Vec<_> =

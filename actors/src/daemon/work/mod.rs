@@ -7,12 +7,12 @@
 //!   │ in its turn       ▼     │
 //!   └────LinkNews────▶ WorkSession ◀──▶ Session (a core)
 //!                       │   │  ▲
-//!   SurveyInputs, Put,  │   │  └──ExecutorEvent── PoolThreads: ProcessRunner*
+//!   SurveyInputs, Put,  │   │  └──ExecutorEvent── JobHost ◀──pipes──▶ ProcessRunner*
 //!   LayOut              ▼   └─────────run─────────▲
 //!                   InputStore
 //! ```
 //!
-//! Each job has its own pool, its own directory for temporary files and its own reaper. They end with the job, whether
+//! Each job has its own job host and its own directory for temporary files. They end with the job, whether
 //! the client sends Done, its link ends, its key is no longer trusted, or the daemon ends. Only then does the next
 //! client's turn come.
 //!
@@ -30,7 +30,7 @@
 //! | `admission` | the checks before anything is done: packets, cases, environment |
 //! | `fetch` | large blobs from peer to peer |
 //! | `input_store` | the inputs on disk, on a separate thread |
-//! | `job` | the pool of a job, its probe, and its end |
+//! | `job` | how jobs are confined, and the setup of a job's host |
 //! | `settings` | [`WorkSettings`] |
 
 mod actor;
@@ -51,6 +51,7 @@ mod settings;
 pub use fetch::Dialler;
 pub use handler::{Claimed, CountClients, StopWork, WorkDependencies, WorkHandler};
 pub use input_store::StorePaths;
+pub use job::confinement;
 pub use messages::ClientLoad;
 pub use patience::Patience;
 pub use settings::WorkSettings;

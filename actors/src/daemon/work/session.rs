@@ -20,12 +20,12 @@ use flotilla_messages::port::work::{
     JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
     WorkMessage,
 };
-use flotilla_messages::{Captured, Fingerprint, Outcome, TestName};
+use flotilla_messages::{Fingerprint, Outcome, TestName};
 
 use super::admission::{AdmissionPolicy, admit, confined};
 use super::pace::{Pace, least};
 use super::patience::Patience;
-use crate::execution::executor::{Judged, LeaseResult};
+use crate::execution::executor::LeaseResult;
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
@@ -472,25 +472,12 @@ impl Session {
 
     fn finished(&mut self, now: Instant, lease: u64, ending: LeaseResult, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.get(&lease) else { return };
-        let ending = match ending {
-            LeaseResult::Judged(judged) => {
-                let Judged { case, mut run } = *judged;
-                let expected = case.expectation.allows(run.judgement.outcome);
-                self.done.ran += 1;
-                self.pace.took(run.output.duration);
-                self.done.unexpected += u64::from(!expected);
-                if expected && !out.keep_output {
-                    run.output.stdout = Captured::default();
-                    run.output.stderr = Captured::default();
-                }
-                RemoteEnding::Judged(run)
-            }
-            LeaseResult::Failed(failed) => {
-                RemoteEnding::Failed { outcome: failed.outcome, reason: failed.reason }
-            }
-            LeaseResult::Withdrawn => RemoteEnding::Withdrawn,
-            LeaseResult::Unable { reason } => RemoteEnding::Unable { reason },
-        };
+        if let LeaseResult::Judged(judged) = &ending {
+            self.done.ran += 1;
+            self.pace.took(judged.run.output.duration);
+            self.done.unexpected += u64::from(ending.as_expected() == Some(false));
+        }
+        let ending = ending.into_ending(out.keep_output);
         self.answer(now, lease, ending, effects);
     }
 

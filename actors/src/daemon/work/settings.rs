@@ -3,7 +3,11 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
+use flotilla_messages::Extent;
+
 use super::patience::Patience;
+use crate::execution::confine::JobNetwork;
+use crate::execution::limits::JobLimits;
 
 /// The settings for running the tests of peers.
 #[derive(Clone, Debug)]
@@ -14,9 +18,14 @@ pub struct WorkSettings {
     pub workspace_age: Duration,
     /// The built-in shell's command, whose program is an absolute path. Empty: there is no built-in shell.
     pub builtin: Vec<OsString>,
-    /// The command that starts the [reaper](crate::execution::reaper) of each job; the job's id is appended. `None`: a
-    /// SIGKILL of this process leaves its tests behind.
-    pub reaper: Option<Vec<OsString>>,
+    /// The command that starts the [job host](crate::execution::job_host) of each job. Empty: all jobs are refused.
+    pub job_host: Vec<OsString>,
+    /// Jobs are confined as well as this machine can, and refused if that is less than this.
+    pub confine: Extent,
+    /// The network of the tests.
+    pub network: JobNetwork,
+    /// The limits of each job.
+    pub limits: JobLimits,
     /// Variables that are set for all tests of peers. They override the client's.
     pub env: Vec<(OsString, OsString)>,
     /// The timeouts for clients.
@@ -24,13 +33,16 @@ pub struct WorkSettings {
 }
 
 impl Default for WorkSettings {
-    /// 10 GiB of inputs, two weeks, no built-in shell, no reaper, no variables.
+    /// 10 GiB of inputs, two weeks, no built-in shell, no job host, no variables.
     fn default() -> Self {
         Self {
             store_limit: 10 << 30,
             workspace_age: Duration::from_secs(14 * 24 * 60 * 60),
             builtin: Vec::new(),
-            reaper: None,
+            job_host: Vec::new(),
+            confine: Extent::Partial,
+            network: JobNetwork::default(),
+            limits: JobLimits::for_slots(1),
             env: Vec::new(),
             patience: Patience::default(),
         }

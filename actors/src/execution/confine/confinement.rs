@@ -1,44 +1,56 @@
-//! What tests of another machine may access, and how far that can be enforced.
+//! What confined tests may access.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::fmt::Display;
 
-/// What a job's tests may access in addition to the installed system.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+use flotilla_messages::Extent;
+use serde::{Deserialize, Serialize};
+
+/// What a job's tests may access besides the installed system. Paths are absolute, and need not be UTF-8.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confinement {
-    /// Files and directories that may be read and run, such as this program, which serves as the built-in shell.
-    pub read: Vec<PathBuf>,
+    /// Which mechanisms are used. If one of them fails, the job does not start.
+    pub extent: Extent,
+    /// The network that tests can use.
+    pub network: JobNetwork,
+    /// Files and directories that may be read and run. Missing ones are skipped.
+    pub read: Vec<OsString>,
     /// Directories with full access.
-    pub write: Vec<PathBuf>,
+    pub write: Vec<OsString>,
+    /// Directories that are not part of the installed system, even if they are below `/opt` or the like.
+    pub hide: Vec<OsString>,
+    /// The user and group id of the tests; only root can change them. `None`: those of this process.
+    pub user: Option<u32>,
 }
 
-/// How far this machine can confine tests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Extent {
-    /// Files, TCP, signals and abstract sockets.
-    Full,
-    /// Files only; the kernel is too old for some of the rest.
-    Partial,
-    /// Not at all: a trusted client can do what peerd's user can.
-    Not,
+/// The network of a job's tests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobNetwork {
+    /// IPv4 and IPv6 are refused.
+    None,
+    /// A loopback interface of the job's own. Without namespaces, the same as `None`.
+    #[default]
+    Loopback,
+    /// The network of this machine.
+    Host,
 }
 
-impl Extent {
-    /// Returns a warning for the owner of this machine; `None` if confinement is complete.
-    pub fn warning(self) -> Option<String> {
-        let reason = match self {
-            Self::Full => return None,
-            Self::Partial => {
-                "tests of trusted peers can open TCP connections or signal this user's processes: this kernel's Landlock confines only their access to files (TCP needs Linux 6.7, signals 6.12)"
-            }
-            Self::Not => {
-                "tests of trusted peers are not confined, because this kernel has no Landlock: a trusted peer can do everything that this user can, and read this machine's private key"
-            }
-        };
-        Some(reason.to_owned())
+/// Why a job host cannot be set up.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {doing}: {reason}")]
+pub struct ConfineError {
+    doing: String,
+    reason: String,
+}
+
+/// Names the step that an error comes from.
+pub(crate) trait Doing<T> {
+    /// `doing` reads well after "cannot".
+    fn doing(self, doing: impl Display) -> Result<T, ConfineError>;
+}
+
+impl<T, E: Display> Doing<T> for Result<T, E> {
+    fn doing(self, doing: impl Display) -> Result<T, ConfineError> {
+        self.map_err(|error| ConfineError { doing: doing.to_string(), reason: error.to_string() })
     }
 }
-
-/// Why a thread was not confined.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot confine tests: {0}")]
-pub struct ConfineError(pub(super) String);

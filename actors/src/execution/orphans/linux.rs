@@ -18,7 +18,7 @@ use rustix::process::{
 
 use crate::execution::executor::LeaseId;
 use crate::execution::marker::{Mark, RunId};
-use crate::execution::procfs;
+use crate::execution::procfs::{self, pids};
 
 /// How long a process may outlive its test without being reported: a pipeline does not end all at once.
 const ENDING: Duration = Duration::from_millis(100);
@@ -239,9 +239,4 @@ fn list(children: &File) -> io::Result<Vec<u8>> {
             count => bytes.extend_from_slice(&chunk[..count]),
         }
     }
-}
-
-fn pids(list: &[u8]) -> impl Iterator<Item = Pid> {
-    let words = list.split(|byte| !byte.is_ascii_digit());
-    words.filter_map(|word| Pid::from_raw(std::str::from_utf8(word).ok()?.parse().ok()?))
 }

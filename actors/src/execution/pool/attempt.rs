@@ -1,6 +1,5 @@
 //! Runs one lease, from its case to its ending.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -12,11 +11,12 @@ use flotilla_messages::{
     Judgement, Memory, Outcome, Output, SetupCommand, TestCase, shell_words, untrusted_lines,
 };
 
+use super::client_paths::{Rewriter, is_machines_fault, is_shortage};
 use super::control::{Control, Setup};
 use super::leased_test::LeasedTest;
 use super::origins::name_origins;
-use super::sandbox::{Rewriter, is_machines_fault, is_shortage};
 use super::scratch_dir::ScratchDir;
+use super::tree_file::TreeFiles;
 use crate::execution::executor::{Failed, Judged, LeaseId, LeaseResult};
 use crate::execution::process::{Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Worker};
 
@@ -51,9 +51,10 @@ pub(super) fn attempt(
         },
     };
     let root = setup.launcher.root();
+    let files = TreeFiles { root, of_client: setup.client.is_some() };
     // The client must not see paths of this machine.
-    let rewritten = |reason: String| match &setup.sandbox {
-        Some(sandbox) => sandbox.rewrite_text(reason),
+    let rewritten = |reason: String| match &setup.client {
+        Some(client) => client.rewrite_text(reason),
         None => reason,
     };
     let prepared = match &case.setup {
@@ -66,23 +67,23 @@ pub(super) fn attempt(
         Some(Ok(())) => {}
         None => return LeaseResult::Withdrawn,
         // Another machine may have what the command needs.
-        Some(Err(reason)) if setup.sandbox.is_some() => {
+        Some(Err(reason)) if setup.client.is_some() => {
             return LeaseResult::Unable { reason: rewritten(reason) };
         }
         Some(Err(reason)) => return LeaseResult::Failed(Box::new(Failed::of(case, reason))),
     }
-    let (expected, unreadable) = match expected(&case, root, setup.writes_expected) {
+    let (expected, unreadable) = match expected(&case, files, setup.writes_expected) {
         Ok(expected) => (expected, None),
         // A test that skips itself needs no expected file.
         Err(reason) if case.judge.may_skip() => (None, Some(reason)),
         Err(reason) => return LeaseResult::Failed(Box::new(Failed::of(case, rewritten(reason)))),
     };
-    let compiled = match case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, root)).transpose() {
+    let compiled = match case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose() {
         Ok(compiled) => compiled,
         Err(error) => {
             let full = error.of_system().is_some_and(is_shortage);
             let reason = rewritten(format!("cannot assemble the test: {error}"));
-            return match setup.sandbox {
+            return match setup.client {
                 Some(_) if full => LeaseResult::Unable { reason },
                 _ => LeaseResult::Failed(Box::new(Failed::of(case, reason))),
             };
@@ -103,7 +104,7 @@ pub(super) fn attempt(
         (Ok(Some((mut output, judgement))), _) => {
             let run_trial = |trial: &TestCase| {
                 let compiled =
-                    trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, root)).transpose().ok()?;
+                    trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose().ok()?;
                 let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
                 let launch = Launch { argv: &argv, ..launch };
                 run(worker, setup, trial, None, (launch, limits), stop_signal).ok()?.map(|(output, _)| output)
@@ -113,13 +114,13 @@ pub(super) fn attempt(
             }
             judge::remove_reports(&case.judge, &mut output);
             if let (Some(recipe), Some(compiled)) = (&case.recipe, &compiled) {
-                name_origins(&mut output, recipe, compiled, root, setup.sandbox.as_ref());
+                name_origins(&mut output, recipe, compiled, files, setup.client.as_ref());
             }
             let difference = difference(&case, &output, &judgement, expected.as_deref());
             let run = JudgedRun { output, judgement, difference };
             LeaseResult::Judged(Box::new(Judged { case, run }))
         }
-        (Err(error), _) if setup.sandbox.is_some() && is_machines_fault(&error) => {
+        (Err(error), _) if setup.client.is_some() && is_machines_fault(&error) => {
             LeaseResult::Unable { reason: rewritten(error.to_string()) }
         }
         (Err(error), _) => LeaseResult::Failed(Box::new(Failed::of(case, rewritten(error.to_string())))),
@@ -183,7 +184,7 @@ fn run(
     let (mut memory, mut started) = (Memory::default(), None);
     loop {
         let limits = Limits { timeout: limits.timeout.saturating_sub(spent), ..limits };
-        let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.sandbox.as_ref()));
+        let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));
         let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
         let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));
         let long: [LongReader<'_>; 2] = [&mut read_out, &mut read_err];
@@ -194,8 +195,8 @@ fn run(
         }
         out.finish(|bytes| judging.stdout.read(bytes));
         err.finish(|bytes| judging.stderr.read(bytes));
-        if let Some(sandbox) = &setup.sandbox {
-            sandbox.rewrite(&mut output);
+        if let Some(client) = &setup.client {
+            client.rewrite(&mut output);
         }
         spent += output.duration;
         output.duration = spent;
@@ -229,23 +230,12 @@ fn difference(
     judge::difference(&case.judge, output, expected, &file)
 }
 
-/// The maximum size of an expected file in bytes. It is read into memory, once for each test that runs.
-const MOST_EXPECTED: u64 = 64 << 20;
-
 /// Reads the expected file before the test starts: a test that cannot be judged need not run, unless it may skip itself.
 /// With `may_lack_it`, a missing file counts as an empty one.
-fn expected(case: &TestCase, root: &Path, may_lack_it: bool) -> Result<Option<Vec<u8>>, String> {
+fn expected(case: &TestCase, files: TreeFiles<'_>, may_lack_it: bool) -> Result<Option<Vec<u8>>, String> {
     let Some(file) = &case.expected_file else { return Ok(None) };
-    let path = file.resolve(root);
-    // Reading a pipe without a writer would never end.
-    let read = match fs::metadata(&path) {
-        Ok(meta) if !meta.is_file() => Err(io::Error::other("not a regular file")),
-        Ok(meta) if meta.len() > MOST_EXPECTED => {
-            Err(io::Error::other(format!("it is larger than {} MiB", MOST_EXPECTED >> 20)))
-        }
-        _ => fs::read(&path),
-    };
-    match read {
+    let path = file.resolve(files.root);
+    match files.read(path.as_ref()) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => Ok(Some(Vec::new())),
         Err(error) => Err(format!("cannot read the expected output {}: {error}", Path::new(&path).display())),

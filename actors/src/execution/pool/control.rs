@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use flotilla_messages::CaseId;
 
+use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
-use super::sandbox::Sandbox;
 use super::setups::Setups;
 use super::trials::Trials;
 use crate::execution::executor::LeaseId;
@@ -37,8 +37,9 @@ pub struct Setup {
     pub orphans: Option<Orphans>,
     /// The directory of files that are put together for tests; created for the first such file.
     pub scratch: PathBuf,
-    /// The restrictions on tests from another machine; `None` for this machine's own tests.
-    pub sandbox: Option<Sandbox>,
+    /// The client's paths, if the tests are from another machine. What this machine cannot do is then
+    /// [`Unable`](crate::execution::executor::LeaseResult::Unable), not a failure.
+    pub client: Option<ClientPaths>,
     /// The trials of the run's engines.
     pub trials: Trials,
     /// Shows what tests print at once.
@@ -222,7 +223,7 @@ mod tests {
             writes_expected: false,
             orphans: None,
             scratch: PathBuf::new(),
-            sandbox: None,
+            client: None,
             trials: Trials::default(),
             viewer: None,
         };

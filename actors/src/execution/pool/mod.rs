@@ -1,5 +1,5 @@
 //! The job slots of this machine: [`PoolThreads`] with one [`ProcessRunner`] on each thread, and [`LocalPool`], the
-//! executor of a run that gives them work. A daemon's job for a peer gives them cases that came over the network.
+//! executor of a run that gives them work. A job host gives them cases that came through its pipe.
 //!
 //! | file | holds |
 //! |---|---|
@@ -8,7 +8,8 @@
 //! | `origins` | names the tree's own files in the output of tests whose files were put together |
 //! | `control` | the state that the pool's threads share with the code that stops them |
 //! | `debugging` | runs one test in a debugger |
-//! | `sandbox` | restrictions on tests from another machine |
+//! | `client_paths` | replaces this machine's paths in the output of a client's tests |
+//! | `tree_file` | reads the files that a case names |
 //! | `local` | the executor actor |
 //! | `runner` | the actor on each thread |
 //! | `setups` | runs the commands that tests need before them |
@@ -17,24 +18,25 @@
 //! | `trials` | finds out whether an engine can run tests at all |
 
 mod attempt;
+mod client_paths;
 mod control;
 mod debugging;
 mod leased_test;
 mod local;
 mod origins;
 mod runner;
-mod sandbox;
 mod scratch_dir;
 mod setups;
 mod threads;
+mod tree_file;
 mod trials;
 
+pub use client_paths::ClientPaths;
 pub use control::{Control, Setup};
 pub use debugging::{DebuggingError, debug};
 pub use leased_test::{LeasedTest, QueuedTest};
 pub use local::LocalPool;
 pub use runner::ProcessRunner;
 pub(crate) use runner::panic_text;
-pub use sandbox::Sandbox;
 pub use threads::PoolThreads;
 pub use trials::Trials;

@@ -2,35 +2,35 @@
 //! output names the files that its lines come from.
 
 use std::borrow::Cow;
-use std::fs;
 use std::path::Path;
 
 use flotilla_messages::{Captured, Output, Recipe};
 
-use super::sandbox::Sandbox;
+use super::client_paths::ClientPaths;
+use super::tree_file::TreeFiles;
 
 /// Replaces places such as `COMPILED:12` in the output by the tree's own file and line. `compiled` is the path of the file
-/// that was put together; paths of the `sandbox` are already those of the client.
+/// that was put together; if there is a `client`, the output has its paths already.
 pub(super) fn name_origins(
     output: &mut Output,
     recipe: &Recipe,
     compiled: &Path,
-    root: &Path,
-    sandbox: Option<&Sandbox>,
+    files: TreeFiles<'_>,
+    client: Option<&ClientPaths>,
 ) {
     let shown = |path: &Path| {
         let text = path.display().to_string();
-        sandbox.map_or_else(|| text.clone(), |sandbox| sandbox.rewrite_text(text.clone()))
+        client.map_or_else(|| text.clone(), |client| client.rewrite_text(text.clone()))
     };
     let origin = |in_harness: bool, line: Option<usize>| {
         let (file, line) = match line {
             None => (recipe.test_file().filter(|_| !in_harness)?, String::new()),
             Some(line) => {
-                let (file, line) = recipe.origin(in_harness, line, root, |path| fs::read(path))?;
+                let (file, line) = recipe.origin(in_harness, line, files.root, |path| files.read(path))?;
                 (file, format!(":{line}"))
             }
         };
-        Some(shown(&root.join(file)) + &line)
+        Some(shown(&files.root.join(file)) + &line)
     };
     let name = shown(&compiled.with_extension(""));
     for stream in [&mut output.stdout, &mut output.stderr] {

@@ -10,7 +10,6 @@ use flotilla_messages::TestCase;
 use super::attempt::{WorkerState, attempt};
 use super::control::Control;
 use super::leased_test::{LeasedTest, QueuedTest};
-use super::sandbox::Sandbox;
 use super::scratch_dir::ScratchDir;
 use crate::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult,
@@ -31,19 +30,11 @@ pub struct ProcessRunner {
     pub(super) worker: Option<Worker>,
     /// Made for the first test.
     pub(super) scratch_dir: Option<ScratchDir>,
-    /// Why this thread cannot run tests from another machine, if it cannot.
-    pub(super) unconfined: Option<String>,
     pub(super) scheduler: Recipient<ExecutorEvent>,
 }
 
 impl Actor for ProcessRunner {
     type Context = SyncContext<Self>;
-
-    /// Runs on the thread that runs the tests, before the first one; again after a panic, which changes nothing.
-    fn started(&mut self, _: &mut Self::Context) {
-        let entered = self.control.setup.sandbox.as_ref().map_or(Ok(()), Sandbox::enter);
-        self.unconfined = entered.err();
-    }
 }
 
 impl Handler<RunNext> for ProcessRunner {
@@ -70,16 +61,8 @@ impl ProcessRunner {
             return LeaseResult::Withdrawn;
         }
         stop_signal.output.begin(nameless);
-        if let Some(reason) = &self.unconfined {
-            let reason = reason.clone();
-            control.end(lease, stop_signal);
-            return LeaseResult::Unable { reason };
-        }
         // Taken out while in use, so that a worker is not reused after a panic.
-        let new = || {
-            let worker = control.setup.sandbox.as_ref().map_or_else(Worker::new, Sandbox::worker);
-            worker.map(|worker| worker.measuring(control.setup.memory))
-        };
+        let new = || Worker::new().map(|worker| worker.measuring(control.setup.memory));
         let worker = self.worker.take().map_or_else(new, Ok);
         let worker_index = self.worker_index.unwrap_or_default();
         let mut scratch_dir =
@@ -117,7 +100,7 @@ impl ProcessRunner {
             }
             Err(error) => {
                 let reason = format!("cannot prepare for running processes: {error}");
-                match control.setup.sandbox {
+                match control.setup.client {
                     Some(_) => LeaseResult::Unable { reason },
                     None => LeaseResult::Failed(Box::new(Failed::nameless(nameless, reason))),
                 }

@@ -39,7 +39,6 @@ impl PoolThreads {
             control: Arc::clone(&shared),
             worker: None,
             scratch_dir: None,
-            unconfined: None,
             scheduler: scheduler.clone(),
         };
         // actix panics when a thread cannot be started.

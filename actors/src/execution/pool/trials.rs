@@ -21,6 +21,18 @@ impl Trials {
         Self { trials, report: Some(Box::new(report)) }
     }
 
+    /// Returns the trials, for a pool in another process.
+    pub(crate) fn all(&self) -> Vec<Trial> {
+        self.trials.iter().map(|(trial, _)| trial.clone()).collect()
+    }
+
+    /// Reports why an engine cannot run any test.
+    pub(crate) fn report(&self, reason: String) {
+        if let Some(report) = &self.report {
+            report(reason);
+        }
+    }
+
     /// Returns whether the outcome of a test is the test's own, and not that of an engine that can run no test. `run`
     /// runs a case, and returns nothing if it did not run to its end. Blocks while another thread runs the trial.
     pub(super) fn confirm(
@@ -38,8 +50,8 @@ impl Trials {
             // A slow machine proves nothing.
             let output =
                 run(&trial.beside(case)).filter(|output| !output.timed_out && !output.exit.success());
-            if let (Some(output), Some(report)) = (&output, &self.report) {
-                report(format!("{}: {}", trial.failure, message(output)));
+            if let Some(output) = &output {
+                self.report(format!("{}: {}", trial.failure, message(output)));
             }
             output.is_none()
         })

@@ -88,6 +88,11 @@ impl Launcher {
         &self.root
     }
 
+    /// Returns the environment of commands.
+    pub fn env(&self) -> &[(OsString, OsString)] {
+        &self.env
+    }
+
     /// Builds a command, complete except for its standard streams.
     ///
     /// # Errors

@@ -4,12 +4,13 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{CaseId, TestName};
+use serde::{Deserialize, Serialize};
 
 /// How much of a process's latest output can be looked at while it runs, in bytes.
 const KEPT: usize = 4 << 10;
 
 /// A standard stream that tests print to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PrintedTo {
     /// Standard output.
     Stdout,

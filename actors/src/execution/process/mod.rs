@@ -16,7 +16,6 @@
 //! | `stop_signal` | stops the process of a worker from another thread |
 //! | `clock` | pauses the process of a worker and its deadline; notices a process that something else has stopped |
 //! | `memory` | the memory use of a process, while it runs |
-//! | `resource_limits` | limits on the processes of other machines' tests |
 //! | `end_watch` | how the end of the leader is detected |
 //! | `linux` | by a pidfd |
 //! | `portable` | by a thread that waits |
@@ -30,7 +29,6 @@ mod linux;
 mod live_output;
 mod memory;
 mod portable;
-mod resource_limits;
 mod stop_signal;
 #[cfg(test)]
 mod tests;
@@ -44,6 +42,5 @@ pub use linux::{is_ignored, keep_child_status};
 pub use live_output::{LiveOutput, OutputViewer, PrintedTo};
 #[cfg(not(target_os = "linux"))]
 pub use portable::is_ignored;
-pub use resource_limits::ResourceLimits;
 pub use stop_signal::{StopSignal, StopStage};
 pub use worker::{Ended, Limits, Worker};

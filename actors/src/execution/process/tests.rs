@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::portable::WaitThread;
 use super::worker::patiently;
-use super::{Ended, Launch, Launcher, Limits, ProcessError, ResourceLimits, StopSignal, StopStage, Worker};
+use super::{Ended, Launch, Launcher, Limits, ProcessError, StopSignal, StopStage, Worker};
 use crate::execution::executor::LeaseId;
 
 const LONG: Duration = Duration::from_secs(60);
@@ -428,25 +428,4 @@ fn no_descriptor_is_lost_over_many_runs() {
         run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, cap: CAP });
     }
     assert!(least(&mut worker) < before + 200, "descriptors pile up");
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn what_a_process_may_take_can_be_bounded() {
-    let resource_limits =
-        ResourceLimits { core: Some(0), file: Some(1 << 20), descriptors: Some(50), processes: None };
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("large");
-    // The limits are set just after the start.
-    let waits = "until [ $(ulimit -n) = 50 ]; do :; done; ";
-    let script =
-        format!("{waits}ulimit -Hc; ulimit -Hn; head -c 3000000 /dev/zero > {}; echo $?", file.display());
-    for worker in workers() {
-        let mut worker = worker.limited(resource_limits);
-        let ended = run_script(&mut worker, &script, Limits { timeout: LONG, grace: None, cap: CAP });
-        let said = ended.output.stdout.text().into_owned();
-        assert!(said.starts_with("0\n50\n") && !said.ends_with("\n0\n"), "{said}");
-        assert_eq!(fs::metadata(&file).unwrap().len(), 1 << 20);
-        fs::remove_file(&file).unwrap();
-    }
 }

@@ -20,7 +20,6 @@ use super::launch::{Launch, Launcher, ProcessError};
 use super::live_output::PrintedTo;
 use super::memory::Meter;
 use super::portable::WaitThread;
-use super::resource_limits::ResourceLimits;
 use super::stop_signal::{StopSignal, StopStage};
 
 /// The time from SIGTERM to SIGKILL when a process is stopped.
@@ -72,7 +71,6 @@ pub(super) fn best_watch() -> io::Result<Box<dyn EndWatch>> {
 pub struct Worker {
     /// Taken while a process runs; a new one is created if that run failed.
     watch: Option<Box<dyn EndWatch>>,
-    resource_limits: ResourceLimits,
     /// Whether to measure the memory use of processes.
     measures: bool,
     null: File,
@@ -93,19 +91,11 @@ impl Worker {
     pub(super) fn with(watch: Box<dyn EndWatch>) -> io::Result<Self> {
         Ok(Self {
             watch: Some(watch),
-            resource_limits: ResourceLimits::default(),
             measures: false,
             null: File::open("/dev/null")?,
             buffer: vec![0; BUFFER].into_boxed_slice(),
             lingering: Vec::new(),
         })
-    }
-
-    /// Sets the limits of all processes that it starts from now on.
-    #[must_use]
-    pub fn limited(mut self, resource_limits: ResourceLimits) -> Self {
-        self.resource_limits = resource_limits;
-        self
     }
 
     /// Sets whether to measure the memory use of processes.
@@ -174,7 +164,6 @@ impl Worker {
         };
         let clock = &stop_signal.clock;
         let mut leader = Leader { child: Some(child), clock };
-        self.resource_limits.impose(Pid::from_child(leader.child()?));
         watch.arm(leader.child()?).map_err(RunFault::Follow)?;
 
         let mut meter = Meter::new(Pid::from_child(leader.child()?), begun, self.measures);

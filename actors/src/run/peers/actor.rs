@@ -282,6 +282,7 @@ impl Handler<ProxyEvent> for Peers {
 
     fn handle(&mut self, event: ProxyEvent, context: &mut Self::Context) {
         let (ProxyEvent::Joined { executor, .. }
+        | ProxyEvent::Caveat { executor, .. }
         | ProxyEvent::Waits { executor, .. }
         | ProxyEvent::Over { executor, .. }
         | ProxyEvent::Sending { executor, .. }) = event;
@@ -291,6 +292,10 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEvent::Sending { sent, total, .. } => {
                 let Some(peer) = self.core.name(peer).map(str::to_owned) else { return };
                 self.aggregator.do_send(AggregatorMsg::Event(EventKind::Sending { peer, sent, total }));
+            }
+            ProxyEvent::Caveat { caveat, .. } => {
+                let Some(name) = self.core.name(peer) else { return };
+                self.aggregator.do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
             }
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
             ProxyEvent::Joined { key, sent, after, .. } => {

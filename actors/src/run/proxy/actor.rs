@@ -100,6 +100,13 @@ pub enum ProxyEvent {
         /// Time since the beginning of the dial.
         after: Duration,
     },
+    /// The peer does not confine tests fully.
+    Caveat {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+        /// What that means for tests.
+        caveat: &'static str,
+    },
     /// The peer works for other clients first.
     Waits {
         /// The executor number of the proxy.
@@ -395,6 +402,9 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
         let input = match news.what {
             LinkEvent::Up(up) => {
                 self.peer = Some((up.peer, up.exporter));
+                if let Some(caveat) = up.hello.confinement.and_then(flotilla_messages::Extent::caveat) {
+                    self.job.owner.do_send(ProxyEvent::Caveat { executor: self.executor, caveat });
+                }
                 Input::Up
             }
             LinkEvent::Message(message) => Input::Said(message),

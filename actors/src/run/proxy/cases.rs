@@ -25,7 +25,7 @@ pub struct CaseMaker {
 /// A request to make the cases of these leases, in this order.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct Make {
+pub(crate) struct Make {
     pub leases: Vec<Lease>,
     pub to: Recipient<MadeCases>,
 }
@@ -33,7 +33,7 @@ pub(super) struct Make {
 /// Some of the requested cases.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct MadeCases(pub Vec<(LeaseId, Made)>);
+pub(crate) struct MadeCases(pub Vec<(LeaseId, Made)>);
 
 impl CaseMaker {
     /// Starts the thread. Must be called inside an actix `System`.

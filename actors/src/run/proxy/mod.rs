@@ -49,6 +49,7 @@ mod wire_case;
 
 pub use actor::{Distrust, JobTerms, PeerProxy, ProxyEvent, StopProxy};
 pub use cases::CaseMaker;
+pub(super) use cases::{MadeCases, Make};
 pub use core::{Core, Effect, Input, Made};
 pub use exchange::Exchange;
 pub use peer_names::{PeerNames, shown_address};

@@ -122,7 +122,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             writes_expected: false,
             orphans: None,
             scratch: "/nonexistent".into(),
-            sandbox: None,
+            client: None,
             trials: Default::default(),
             viewer: None,
         };

@@ -1,51 +1,23 @@
-//! The restrictions on tests from another machine.
+//! Tests from another machine: their output has the client's paths, and this machine's faults are not theirs.
 
 use std::borrow::Cow;
 use std::io;
 
 use flotilla_messages::{Captured, Output};
 use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
 
-use crate::execution::confine::Confinement;
-use crate::execution::process::{ProcessError, ResourceLimits, Worker};
+use crate::execution::process::ProcessError;
 
-/// The niceness of tests from other machines, so that this machine's own work goes first.
-const NICE: i32 = 5;
-
-/// The restrictions on tests from another machine. Local paths in their output become the client's before judging. What
-/// this machine cannot do becomes [`Unable`](crate::execution::executor::LeaseResult::Unable).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sandbox {
+/// The client's names for directories of this machine. They replace the local ones in the output, before it is judged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientPaths {
     /// Texts to replace in the output of tests, with their replacements; empty texts are skipped. Where two match at
     /// the same place, the first in the list is used.
     pub rewrite: Vec<(Vec<u8>, Vec<u8>)>,
-    /// What the tests may access; each thread of the pool enters it before its first test.
-    pub confinement: Confinement,
-    /// The limits on the system resources of each test.
-    pub resource_limits: ResourceLimits,
 }
 
-impl Sandbox {
-    /// Confines the current thread permanently and lowers its priority below this machine's own work.
-    ///
-    /// # Errors
-    /// Why tests from another machine must not run here, for display.
-    pub(crate) fn enter(&self) -> Result<(), String> {
-        // On Linux this affects only this thread. If its priority cannot be lowered, tests run anyway.
-        if let Err(error) = rustix::process::nice(NICE) {
-            log::debug!("cannot lower the priority of tests: {error}");
-        }
-        self.confinement.enter().map(drop).map_err(|error| error.to_string())
-    }
-
-    /// Creates a worker with the limits for such tests.
-    ///
-    /// # Errors
-    /// As for [`Worker::new`].
-    pub(crate) fn worker(&self) -> io::Result<Worker> {
-        Ok(Worker::new()?.limited(self.resource_limits))
-    }
-
+impl ClientPaths {
     /// Replaces local paths in a text about a test with the client's.
     pub(crate) fn rewrite_text(&self, text: String) -> String {
         match self.replaced(text.as_bytes(), text.len()) {
@@ -110,30 +82,30 @@ impl Sandbox {
 /// Replaces local paths in a stream that comes in pieces.
 pub(super) struct Rewriter<'s> {
     /// `None` for this machine's own tests.
-    sandbox: Option<&'s Sandbox>,
+    client: Option<&'s ClientPaths>,
     /// The end of the last piece, in which a path may begin.
     held: Vec<u8>,
 }
 
 impl<'s> Rewriter<'s> {
-    pub(super) fn new(sandbox: Option<&'s Sandbox>) -> Self {
-        Self { sandbox, held: Vec::new() }
+    pub(super) fn new(client: Option<&'s ClientPaths>) -> Self {
+        Self { client, held: Vec::new() }
     }
 
     /// Takes the next piece, and gives what can be decided to `reader`.
     pub(super) fn read(&mut self, piece: &[u8], reader: impl FnOnce(&[u8])) {
-        let Some(sandbox) = self.sandbox else { return reader(piece) };
+        let Some(client) = self.client else { return reader(piece) };
         self.held.extend_from_slice(piece);
-        let longest = sandbox.rewrite.iter().map(|(from, _)| from.len()).max().unwrap_or_default();
-        let (text, end) = sandbox.replaced(&self.held, (self.held.len() + 1).saturating_sub(longest.max(1)));
+        let longest = client.rewrite.iter().map(|(from, _)| from.len()).max().unwrap_or_default();
+        let (text, end) = client.replaced(&self.held, (self.held.len() + 1).saturating_sub(longest.max(1)));
         reader(&text);
         self.held.drain(..end);
     }
 
     /// Gives the rest to `reader`, if there is one.
     pub(super) fn finish(self, reader: impl FnOnce(&[u8])) {
-        if let Some(sandbox) = self.sandbox.filter(|_| !self.held.is_empty()) {
-            reader(&sandbox.replaced(&self.held, self.held.len()).0);
+        if let Some(client) = self.client.filter(|_| !self.held.is_empty()) {
+            reader(&client.replaced(&self.held, self.held.len()).0);
         }
     }
 }
@@ -175,17 +147,16 @@ mod tests {
 
     use super::*;
 
-    fn sandbox() -> Sandbox {
+    fn client() -> ClientPaths {
         let pair = |from: &str, to: &str| (from.as_bytes().to_vec(), to.as_bytes().to_vec());
-        Sandbox {
+        ClientPaths {
             rewrite: vec![pair("/w/root", "/home/ada/v8"), pair("/w/tmp", "$TMPDIR"), pair("", "never")],
-            ..Sandbox::default()
         }
     }
 
     fn rewritten(text: &str) -> String {
         let mut stream = Captured::whole(text);
-        sandbox().rewrite_stream(&mut stream);
+        client().rewrite_stream(&mut stream);
         assert_eq!(stream.cut(), 0);
         String::from_utf8(stream.bytes).unwrap()
     }
@@ -204,17 +175,14 @@ mod tests {
     #[test]
     fn reasons_name_the_clients_paths() {
         let reason = "cannot read the expected output /w/root/a.out: gone".to_owned();
-        assert_eq!(
-            sandbox().rewrite_text(reason),
-            "cannot read the expected output /home/ada/v8/a.out: gone"
-        );
-        assert_eq!(sandbox().rewrite_text("gone".to_owned()), "gone");
+        assert_eq!(client().rewrite_text(reason), "cannot read the expected output /home/ada/v8/a.out: gone");
+        assert_eq!(client().rewrite_text("gone".to_owned()), "gone");
     }
 
     #[test]
     fn what_the_cap_has_cut_stays_cut() {
         let mut stream = Captured { bytes: b"/w/tmp/w/root".to_vec(), total: 100, tail: 7 };
-        sandbox().rewrite_stream(&mut stream);
+        client().rewrite_stream(&mut stream);
         assert_eq!((stream.parts(), stream.cut()), ((&b"$TMPDIR"[..], &b"/home/ada/v8"[..]), 87));
     }
 
@@ -224,8 +192,8 @@ mod tests {
             text in "(/w/root|/w/tmp|/w/|r|/)*",
             lengths in prop::collection::vec(1..9_usize, 0..20),
         ) {
-            let sandbox = sandbox();
-            let (mut rewriter, mut stream) = (Rewriter::new(Some(&sandbox)), Vec::new());
+            let client = client();
+            let (mut rewriter, mut stream) = (Rewriter::new(Some(&client)), Vec::new());
             let mut rest = text.as_bytes();
             for length in lengths.into_iter().chain([text.len()]) {
                 let (piece, more) = rest.split_at(rest.len().min(length));

@@ -5,7 +5,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
+use flotilla_messages::Extent;
+
 use super::*;
+use crate::execution::confine::Confinement;
+use crate::execution::pool::ClientPaths;
 
 /// Returns the result of a probe with this script as the engine. The script includes its `#!` line.
 fn probed(script: &str) -> Result<(), String> {
@@ -14,21 +18,15 @@ fn probed(script: &str) -> Result<(), String> {
     let engine = root.join("engine");
     fs::write(&engine, script).unwrap();
     fs::set_permissions(&engine, fs::Permissions::from_mode(0o755)).unwrap();
-    let place = Place { root: root.clone(), tmp: root.clone() };
-    let preparation = Preparation {
-        guard: None,
-        launcher: Launcher::new(root, vec![("PATH".into(), "/usr/bin:/bin".into())]),
+    let rewrite = vec![(root.as_os_str().as_encoded_bytes().to_vec(), b"/home/ada/v8".to_vec())];
+    let (network, read, write, hide, user) = Default::default();
+    run(&HostSetup {
+        root: root.into(),
+        env: vec![("PATH".into(), "/usr/bin:/bin".into())],
         probes: vec![vec!["engine".into(), "/dev/null".into()]],
-        marker: "probe".into(),
-        sandbox: Sandbox {
-            rewrite: rewrite(&place, "/home/ada/v8", &[]),
-            confinement: Confinement { read: Vec::new(), write: vec![place.root.clone()] },
-            resource_limits: ResourceLimits::for_clients(),
-        },
-        stop_signal: Arc::new(StopSignal::new().unwrap()),
-    };
-    let (_, probed) = preparation.carry_out();
-    probed
+        client: Some(ClientPaths { rewrite }),
+        ..HostSetup::bare(Confinement { extent: Extent::Off, network, read, write, hide, user })
+    })
 }
 
 #[test]
@@ -55,16 +53,4 @@ fn a_probe_tells_an_engine_that_runs_from_one_that_does_not() {
         // A refusal shows no path of this machine.
         assert!(!refusal.contains("/tmp/"), "{refusal}");
     }
-}
-
-#[test]
-fn what_lies_elsewhere_at_the_client_is_told_as_it_is_there() {
-    let place = Place { root: "/w/root".into(), tmp: "/w/tmp".into() };
-    let elsewhere = [Elsewhere { place: ".flotilla/engine/0".into(), path: "/opt".into() }];
-    let sandbox = Sandbox { rewrite: rewrite(&place, "/home/ada/v8", &elsewhere), ..Sandbox::default() };
-    let told = sandbox.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
-    assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");
-    let dirs = libraries(&place, &[".flotilla/lib".into(), "out".into()]);
-    assert_eq!(dirs, Some("/w/root/.flotilla/lib:/w/root/out".into()));
-    assert_eq!(libraries(&place, &[]), None);
 }

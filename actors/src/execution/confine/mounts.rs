@@ -1,0 +1,169 @@
+//! A job's own root directory: an empty tmpfs into which the visible paths are bound.
+//!
+//! Covering `/run`, `/tmp` and the homes would not do. Before Linux 7.1, Landlock lets a process connect to every unix
+//! socket that it can name, and those may be anywhere.
+
+use std::ffi::{CString, OsStr, OsString};
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
+use rustix::io::Errno;
+use rustix::mount::{
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_bind_recursive, mount_change,
+    mount_remount, unmount,
+};
+use rustix::process::{chdir, pivot_root, umask};
+
+use super::confinement::{ConfineError, Doing};
+use super::visible::{Permission, TEMPORARY, Visible};
+
+/// Where the new root is mounted at first; any directory that exists will do.
+const STAGE: &str = "/dev";
+/// Where the machine's root is while the new one is filled.
+const OLD: &str = "/.old";
+/// The links in `/dev`, with their targets.
+const DEVICE_LINKS: [(&str, &str); 5] = [
+    ("/dev/fd", "/proc/self/fd"),
+    ("/dev/stdin", "/proc/self/fd/0"),
+    ("/dev/stdout", "/proc/self/fd/1"),
+    ("/dev/stderr", "/proc/self/fd/2"),
+    ("/dev/ptmx", "pts/ptmx"),
+];
+
+/// Replaces the root of this mount namespace, which must be a new one. `sockets` is the machine's `/proc/net/unix`, and
+/// `size` that of the tmpfs in bytes.
+pub(super) fn change_root(visible: &Visible, sockets: &[u8], size: Option<u64>) -> Result<(), ConfineError> {
+    // The tests may have another user, who must pass through the new directories.
+    let mask = umask(Mode::from_raw_mode(0o022));
+    empty_root(size).doing("mount a root directory")?;
+    // The kernel allows this only while the machine's /proc is in sight, and no part of it is covered.
+    mount_new("proc", "/proc", MountFlags::NODEV | MountFlags::NOEXEC, "").doing("mount /proc")?;
+    devices().doing("set up /dev")?;
+    for (path, permission) in &visible.paths {
+        if path.parent().and_then(|parent| visible.permission(parent)) != Some(*permission) {
+            bind(path).doing(format_args!("mount {}", path.display()))?;
+        }
+    }
+    unmount(OLD, UnmountFlags::DETACH).doing("unmount the old root")?;
+    fs::remove_dir(OLD).doing("remove the old root")?;
+    for socket in socket_paths(sockets) {
+        if fs::metadata(socket).is_ok_and(|meta| meta.file_type().is_socket()) {
+            mount_bind("/dev/null", socket).doing(format_args!("cover {}", socket.display()))?;
+        }
+    }
+    protect(visible)?;
+    for (alias, real) in &visible.aliases {
+        // If this fails, the name is below a visible directory, and exists already.
+        let _ = create_parent(alias).and_then(|()| symlink(real, alias));
+    }
+    umask(mask);
+    Ok(())
+}
+
+fn empty_root(size: Option<u64>) -> io::Result<()> {
+    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
+    // An empty file takes about 1 KiB of the kernel's memory.
+    let limits = size.map(|size| format!(",size={size},nr_inodes={}", (size >> 14).max(4096)));
+    mount_new("tmpfs", STAGE, MountFlags::NODEV, &format!("mode=755{}", limits.unwrap_or_default()))?;
+    let old = format!("{STAGE}{OLD}");
+    fs::create_dir(&old)?;
+    pivot_root(STAGE, &old)?;
+    chdir("/")?;
+    TEMPORARY.iter().try_for_each(|dir| {
+        fs::create_dir_all(dir)?;
+        fs::set_permissions(dir, Permissions::from_mode(0o1777))
+    })
+}
+
+fn devices() -> io::Result<()> {
+    // All namespaces draw their terminals from one pool.
+    mount_new("devpts", "/dev/pts", MountFlags::NOEXEC, "newinstance,ptmxmode=0666,mode=600,max=512")?;
+    DEVICE_LINKS.iter().try_for_each(|(link, target)| symlink(target, link))
+}
+
+fn mount_new(kind: &str, at: &str, flags: MountFlags, options: &str) -> io::Result<()> {
+    fs::create_dir_all(at)?;
+    Ok(mount(kind, at, kind, flags | MountFlags::NOSUID, CString::new(options)?.as_c_str())?)
+}
+
+/// Shows a path of the old root at the same place in the new one.
+fn bind(path: &Path) -> io::Result<()> {
+    let source = Path::new(OLD).join(path.strip_prefix("/").unwrap_or(path));
+    if source.is_dir() {
+        fs::create_dir_all(path)?;
+    } else if !path.exists() {
+        create_parent(path)?;
+        File::create_new(path)?;
+    }
+    Ok(mount_bind_recursive(&source, path)?)
+}
+
+fn create_parent(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), fs::create_dir_all)
+}
+
+/// Makes mounts read-only unless tests may write there: Landlock does not guard modes, times and attributes of files.
+fn protect(visible: &Visible) -> Result<(), ConfineError> {
+    let mounts = fs::read("/proc/self/mountinfo").doing("list mounts")?;
+    for point in mount_points(&mounts) {
+        if matches!(visible.permission(&point), None | Some(Permission::Write)) {
+            continue;
+        }
+        match read_only(&point) {
+            // Another mount or a closed directory keeps tests away from it.
+            Err(Errno::ACCESS | Errno::NOENT | Errno::INVAL) if !visible.paths.contains_key(&point) => {}
+            done => done.doing(format_args!("make {} read-only", point.display()))?,
+        }
+    }
+    Ok(())
+}
+
+fn read_only(point: &Path) -> Result<(), Errno> {
+    // A user namespace may not clear the flags that it has inherited.
+    let before = statvfs(point)?.f_flag;
+    let mut flags = MountFlags::BIND | MountFlags::RDONLY | MountFlags::NOSUID;
+    flags.set(MountFlags::NODEV, before.contains(StatVfsMountFlags::NODEV));
+    flags.set(MountFlags::NOEXEC, before.contains(StatVfsMountFlags::NOEXEC));
+    mount_remount(point, flags, "")
+}
+
+/// Returns the fifth field of each line of proc_pid_mountinfo(5), in which `\040` is a blank.
+fn mount_points(mounts: &[u8]) -> impl Iterator<Item = PathBuf> {
+    mounts.split(|byte| *byte == b'\n').filter_map(|line| {
+        let mut pieces = line.split(|byte| *byte == b' ').nth(4)?.split(|byte| *byte == b'\\');
+        let mut path = pieces.next()?.to_vec();
+        for piece in pieces {
+            let (digits, rest) = piece.split_at_checked(3)?;
+            path.push(u8::from_str_radix(str::from_utf8(digits).ok()?, 8).ok()?);
+            path.extend_from_slice(rest);
+        }
+        Some(OsString::from_vec(path).into())
+    })
+}
+
+/// Returns the absolute paths in `/proc/net/unix`.
+fn socket_paths(sockets: &[u8]) -> impl Iterator<Item = &Path> {
+    sockets.split(|byte| *byte == b'\n').filter_map(|line| {
+        let blank = memchr::memmem::find(line, b" /")?;
+        Some(Path::new(OsStr::from_bytes(&line[blank + 1..])))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kernels_lists_are_read_with_blanks_in_names() {
+        let mounts =
+            b"36 35 98:0 /x /opt/a\\040b\\134 rw - ext4 /dev/a rw\n37 35 0:5 / /sys ro - sysfs sysfs rw\n";
+        assert_eq!(Vec::from_iter(mount_points(mounts)), ["/opt/a b\\", "/sys"].map(PathBuf::from));
+        let sockets = b"Num RefCount Protocol Flags Type St Inode Path\n\
+            00: 02 00 00 0001 01   7 /opt/my db/sock\n00: 02 00 00 0001 01 8 @/tmp/x\n00: 02 00 00 0001 01 9\n";
+        assert_eq!(Vec::from_iter(socket_paths(sockets)), [Path::new("/opt/my db/sock")]);
+    }
+}

@@ -1,0 +1,172 @@
+//! Confinement by seccomp: refuses the system calls that reach past namespaces and Landlock.
+//!
+//! It is a list of refusals, because engines and sanitizers use almost everything else. A process that makes a call of
+//! another architecture, such as a 32-bit program, is killed.
+
+use std::collections::BTreeMap;
+
+use flotilla_messages::Extent;
+use nix::libc::{self, c_int, c_long};
+use seccompiler::SeccompCmpOp::{self, Eq, MaskedEq, Ne};
+use seccompiler::{
+    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCondition, SeccompFilter, SeccompRule,
+    apply_filter, sock_filter,
+};
+
+use super::confinement::{ConfineError, Confinement, Doing, JobNetwork};
+
+/// Calls that seem not to exist, so that programs fall back on others. A filter can see neither the operations of
+/// io_uring nor the flags of `clone3`.
+const ABSENT: &[c_long] =
+    &[libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register, libc::SYS_clone3];
+/// Calls that are always refused: keyrings, IPC objects that outlive their processes, and views into the kernel.
+const REFUSED: &[c_long] = &[
+    libc::SYS_keyctl,
+    libc::SYS_add_key,
+    libc::SYS_request_key,
+    libc::SYS_shmget,
+    libc::SYS_shmat,
+    libc::SYS_shmctl,
+    libc::SYS_msgget,
+    libc::SYS_msgsnd,
+    libc::SYS_msgrcv,
+    libc::SYS_msgctl,
+    libc::SYS_semget,
+    libc::SYS_semop,
+    libc::SYS_semtimedop,
+    libc::SYS_semctl,
+    libc::SYS_mq_open,
+    libc::SYS_mq_unlink,
+    libc::SYS_setns,
+    libc::SYS_bpf,
+    libc::SYS_perf_event_open,
+    libc::SYS_syslog,
+];
+/// Calls whose first argument is a process. They are allowed for 0, the caller.
+const ONLY_ON_ITSELF: &[c_long] = &[
+    libc::SYS_prlimit64,
+    libc::SYS_sched_setaffinity,
+    libc::SYS_sched_setscheduler,
+    libc::SYS_sched_setparam,
+    libc::SYS_sched_setattr,
+];
+/// Calls that change or watch a file by its path, unseen by Landlock. Refused if all paths are in sight.
+const BY_PATH: &[c_long] = &[
+    libc::SYS_fchmodat,
+    libc::SYS_fchownat,
+    libc::SYS_setxattr,
+    libc::SYS_lsetxattr,
+    libc::SYS_removexattr,
+    libc::SYS_lremovexattr,
+    libc::SYS_inotify_add_watch,
+    libc::SYS_fanotify_mark,
+    // fchmodat2, setxattrat, removexattrat and file_setattr have the same numbers on all architectures.
+    452,
+    463,
+    466,
+    469,
+];
+/// The older forms of these, which newer architectures do not have.
+#[cfg(target_arch = "x86_64")]
+const OLD_BY_PATH: &[c_long] = &[
+    libc::SYS_chmod,
+    libc::SYS_chown,
+    libc::SYS_lchown,
+    libc::SYS_utime,
+    libc::SYS_utimes,
+    libc::SYS_futimesat,
+];
+#[cfg(not(target_arch = "x86_64"))]
+const OLD_BY_PATH: &[c_long] = &[];
+/// The first argument of ioprio_set(2) for a single process, and that of setpriority(2).
+const IOPRIO_WHO_PROCESS: c_int = 1;
+const PRIO_PROCESS: c_int = 0;
+/// The bits of a socket's type that are not flags.
+const SOCKET_TYPE: u64 = 0xf;
+/// The bit that marks calls of the x32 ABI, which have the architecture of x86-64 but other numbers.
+const X32: u32 = 0x4000_0000;
+
+/// Calls, each with the cases in which it is refused; without any, it always is.
+type RefusedCalls = BTreeMap<c_long, Vec<SeccompRule>>;
+
+/// Installs the filters on this thread. `scoped`: Landlock keeps tests from abstract sockets outside the job.
+pub(super) fn filter(confinement: &Confinement, scoped: bool) -> Result<(), ConfineError> {
+    let programs = || -> Result<_, BackendError> {
+        Ok([
+            [&without_x32()[..], &program(always(ABSENT), libc::ENOSYS)?].concat(),
+            // It could fill the disk between two checks. The C library writes zeros instead.
+            program(always(&[libc::SYS_fallocate]), libc::EOPNOTSUPP)?,
+            program(refused(confinement, scoped)?, libc::EPERM)?,
+        ])
+    };
+    let programs = programs().doing("build a seccomp filter")?;
+    programs.iter().try_for_each(|program| apply_filter(program)).doing("install a seccomp filter")
+}
+
+fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, BackendError> {
+    let full = confinement.extent == Extent::Full;
+    let mut calls = always(REFUSED);
+    for call in ONLY_ON_ITSELF {
+        calls.insert(*call, vec![when([(0, Ne, 0)])?]);
+    }
+    for (call, process) in [(libc::SYS_setpriority, PRIO_PROCESS), (libc::SYS_ioprio_set, IOPRIO_WHO_PROCESS)]
+    {
+        calls.insert(call, vec![when([(0, Ne, process)])?, when([(1, Ne, 0)])?]);
+    }
+    // A user namespace of its own would give a test capabilities, and with them much more of the kernel.
+    for call in [libc::SYS_unshare, libc::SYS_clone] {
+        calls.insert(call, vec![when([(0, MaskedEq(libc::CLONE_NEWUSER as u64), libc::CLONE_NEWUSER)])?]);
+    }
+    calls.insert(libc::SYS_ioctl, vec![when([(1, Eq, libc::TIOCSTI as c_int)])?]);
+    let (unix, internet) = match confinement.network {
+        JobNetwork::None => (full, false),
+        JobNetwork::Loopback => (full, full),
+        // Abstract sockets belong to the network namespace.
+        JobNetwork::Host => (full && scoped, true),
+    };
+    let families = [(libc::AF_UNIX, unix), (libc::AF_INET, internet), (libc::AF_INET6, internet)];
+    let others = families.into_iter().filter(|(_, allowed)| *allowed).map(|(family, _)| (0, Ne, family));
+    calls.insert(libc::SYS_socket, if unix || internet { vec![when(others)?] } else { Vec::new() });
+    let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
+    if !unix {
+        // One end of a pair for datagrams can send to any address.
+        for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW] {
+            pairs.push(when([(1, MaskedEq(SOCKET_TYPE), kind)])?);
+        }
+    }
+    calls.insert(libc::SYS_socketpair, pairs);
+    if !full {
+        calls.extend(always(&[BY_PATH, OLD_BY_PATH].concat()));
+        let has_path = SeccompCondition::new(1, SeccompCmpArgLen::Qword, Ne, 0)?;
+        calls.insert(libc::SYS_utimensat, vec![SeccompRule::new(vec![has_path])?]);
+    }
+    Ok(calls)
+}
+
+fn always(calls: &[c_long]) -> RefusedCalls {
+    calls.iter().map(|call| (*call, Vec::new())).collect()
+}
+
+/// The case that all of these hold: the index of an argument, a comparison, and a value. Like the kernel, it ignores the
+/// upper half of the argument.
+fn when(all: impl IntoIterator<Item = (u8, SeccompCmpOp, c_int)>) -> Result<SeccompRule, BackendError> {
+    let condition = |(index, comparison, value): (u8, SeccompCmpOp, c_int)| {
+        SeccompCondition::new(index, SeccompCmpArgLen::Dword, comparison, value.cast_unsigned().into())
+    };
+    SeccompRule::new(all.into_iter().map(condition).collect::<Result<_, _>>()?)
+}
+
+fn program(calls: RefusedCalls, errno: c_int) -> Result<BpfProgram, BackendError> {
+    let refusal = SeccompAction::Errno(errno.cast_unsigned());
+    SeccompFilter::new(calls, SeccompAction::Allow, refusal, std::env::consts::ARCH.try_into()?)?.try_into()
+}
+
+/// The start of a program that refuses all x32 calls; seccompiler has no rule for a range of numbers.
+fn without_x32() -> [sock_filter; 3] {
+    let instruction = |code: u32, k, jf| sock_filter { code: code as u16, jt: 0, jf, k };
+    [
+        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
+        instruction(libc::BPF_JMP | libc::BPF_JGE | libc::BPF_K, X32, 1),
+        instruction(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned(), 0),
+    ]
+}

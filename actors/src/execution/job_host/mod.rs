@@ -1,0 +1,38 @@
+//! A pool in a confined process of its own: one for each job of a client, and for `runner --sandbox`.
+//!
+//! ```text
+//!  peerd or runner           supervisor           job host                      tests
+//!  JobHost ───────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
+//!     │ ▲                    ends what is left    Relay ◀──▶ ProcessRunner*
+//!     │ └────────────── HostEvent (stdout) ─────────┘ ▲
+//!     └──────────────── HostOrder (stdin) ────────────┘
+//! ```
+//!
+//! There are two processes because only a child can be init of a new PID namespace. That leaves the supervisor outside
+//! the confinement, where tests cannot reach it. Both write the reason for an early end to standard error.
+//!
+//! Invariants: the job ends when the pipe for orders is closed, also by the death of its owner. When the supervisor has
+//! exited, no process of the job is left. The owner opens no file that a test case names, and does not trust events.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `protocol` | [`HostSetup`], orders and events |
+//! | `handle` | [`JobHost`], the owner's side |
+//! | `detect` | finds out how well this machine can confine tests |
+//! | `main` | the start of both processes |
+//! | `supervisor` | the outer process |
+//! | `relay` | the actor between the pipes and the pool |
+//! | `probes` | checks that a client's engine runs here |
+
+mod detect;
+mod handle;
+mod main;
+mod probes;
+mod protocol;
+mod relay;
+mod supervisor;
+
+pub use detect::{BestConfinement, detect};
+pub use handle::{HostOwner, JobHost};
+pub use main::main;
+pub use protocol::HostSetup;

@@ -1,0 +1,187 @@
+//! The job host at work: passes orders to the pool, and the pool's events to the owner.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader, Write};
+use std::os::fd::AsFd;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use actix::{Actor, AsyncContext, Context, Handler};
+use bytes::BytesMut;
+use flotilla_messages::TestName;
+use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
+use flotilla_messages::wire::{Codec, EncodeError};
+
+use super::protocol::{HostEvent, HostOrder, HostSetup, read_frame};
+use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
+use crate::execution::orphans::Orphans;
+use crate::execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
+use crate::execution::process::{Launcher, OutputViewer, PrintedTo};
+
+/// How long an event may wait for others. Waking the owner for each one would slow short tests down.
+const BATCH_TIME: Duration = Duration::from_millis(5);
+/// The maximum time for killed tests to end.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs the pool until the owner closes `orders`.
+pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
+    let outbox = Arc::new(Outbox(Mutex::new(OutboxState {
+        pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
+        codec: setup.event_codec(),
+        frames: BytesMut::new(),
+        results: 0,
+        open: BTreeMap::new(),
+    })));
+    let for_trials = Arc::clone(&outbox);
+    let pool_setup = Setup {
+        // Without it, processes that leave their test's group live until the job ends.
+        orphans: Orphans::adopt(&setup.run).ok(),
+        run: setup.run,
+        launcher: Launcher::new(setup.root.into(), setup.env),
+        builtin: setup.builtin,
+        output_cap: setup.output_cap,
+        memory: setup.memory,
+        writes_expected: setup.writes_expected,
+        scratch: setup.scratch.into(),
+        client: setup.client,
+        trials: Trials::new(setup.trials, move |reason| for_trials.send(&HostEvent::TrialFailed(reason))),
+        viewer: setup.viewed.then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
+    };
+    actix_rt::System::new().block_on(async {
+        let relay = Relay { outbox: Arc::clone(&outbox), jobs: setup.jobs.get(), timer_set: false }.start();
+        let pool = PoolThreads::start(ExecutorId(0), setup.jobs, pool_setup, relay.recipient())?;
+        actix_rt::task::spawn_blocking(move || follow_orders(orders, &pool, &outbox))
+            .await
+            .map_err(io::Error::other)
+    })
+}
+
+/// Carries out orders until there are no more. Blocks.
+fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
+    outbox.send(&HostEvent::Ready);
+    let control = pool.control();
+    let mut orders = BufReader::new(orders);
+    let mut paused = Vec::new();
+    while let Ok(order) = read_frame(&mut orders) {
+        match order {
+            HostOrder::Run { lease, urgent } => {
+                let RemoteLease { lease, case, keep_output } = *lease;
+                outbox.state().open.insert(lease, keep_output);
+                let test = LeasedTest::Case(Box::new(case));
+                pool.run(vec![QueuedTest { lease: LeaseId(lease), test, urgent }]);
+            }
+            HostOrder::Withdraw(leases) => control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId))),
+            HostOrder::Stop { kill } => control.stop(kill),
+            HostOrder::Pause => {
+                paused.clear();
+                paused = control.pause();
+                outbox.send(&HostEvent::Answer(Vec::new()));
+            }
+            HostOrder::Resume => paused.clear(),
+            HostOrder::ShowOutputs => outbox.send(&HostEvent::Answer(control.outputs())),
+        }
+    }
+    drop(paused);
+    control.stop(true);
+    control.await_idle(KILL_TIMEOUT);
+}
+
+/// The pipe to the owner, for all threads.
+#[derive(Debug)]
+struct Outbox(Mutex<OutboxState>);
+
+#[derive(Debug)]
+struct OutboxState {
+    pipe: File,
+    codec: Codec,
+    /// The events that are not written yet, and how many of them are results.
+    frames: BytesMut,
+    results: usize,
+    /// The leases without a result, and whether their output is wanted even if the outcome is as expected.
+    open: BTreeMap<u64, bool>,
+}
+
+impl Outbox {
+    fn state(&self) -> MutexGuard<'_, OutboxState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends a small event at once.
+    fn send(&self, event: &HostEvent) {
+        let mut state = self.state();
+        let _ = state.push(event);
+        state.flush();
+    }
+}
+
+impl OutboxState {
+    fn push(&mut self, event: &HostEvent) -> Result<(), EncodeError> {
+        self.codec.encode(event, &mut self.frames)
+    }
+
+    fn push_result(&mut self, lease: u64, result: LeaseResult) {
+        let ending = result.into_ending(self.open.remove(&lease).unwrap_or(true));
+        let started = if let RemoteEnding::Judged(run) = &ending { run.output.started } else { None };
+        if let Err(error) = self.push(&HostEvent::Finished { lease, ending: Box::new(ending), started }) {
+            let ending =
+                Box::new(RemoteEnding::Unable { reason: format!("cannot send the result: {error}") });
+            let _ = self.push(&HostEvent::Finished { lease, ending, started });
+        }
+        self.results += 1;
+    }
+
+    fn flush(&mut self) {
+        // If the owner is gone, the orders end too.
+        let _ = self.pipe.write_all(&self.frames);
+        self.frames.clear();
+        self.results = 0;
+    }
+}
+
+impl OutputViewer for Outbox {
+    fn starts(&self, test: &TestName) {
+        self.send(&HostEvent::OutputStarts(test.clone()));
+    }
+
+    fn prints(&self, to: PrintedTo, bytes: &[u8]) {
+        self.send(&HostEvent::Printed(to, bytes.to_vec().into()));
+    }
+
+    fn ends(&self) {
+        self.send(&HostEvent::OutputEnds);
+    }
+}
+
+/// The actor that receives the events of the pool.
+struct Relay {
+    outbox: Arc<Outbox>,
+    jobs: usize,
+    timer_set: bool,
+}
+
+impl Actor for Relay {
+    type Context = Context<Self>;
+}
+
+impl Handler<ExecutorEvent> for Relay {
+    type Result = ();
+
+    fn handle(&mut self, event: ExecutorEvent, context: &mut Self::Context) {
+        let mut state = self.outbox.state();
+        match event.kind {
+            ExecutorEventKind::Started { lease, .. } => drop(state.push(&HostEvent::Started(lease.0))),
+            ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
+            _ => return,
+        }
+        // The owner sends a lease for each result: that must happen before the pool's queue is empty.
+        if state.results >= state.open.len().saturating_sub(self.jobs) {
+            state.flush();
+        } else if !std::mem::replace(&mut self.timer_set, true) {
+            context.run_later(BATCH_TIME, |this, _| {
+                this.timer_set = false;
+                this.outbox.state().flush();
+            });
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! How much of this machine a client's job may use: memory, processes, disk and time.
+//!
+//! Address space is never limited, because engines reserve far more than they use.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `job_limits` | [`JobLimits`], and those of them that the kernel enforces for each process |
+//! | `cgroup` | memory and processes by cgroup v2, where the daemon has a cgroup to itself |
+//! | `memory` | measures the memory of a job without a cgroup |
+//! | `watch` | the supervisor's periodic check |
+
+mod cgroup;
+mod job_limits;
+mod memory;
+mod watch;
+
+pub use cgroup::{Cgroup, delegated_cgroup};
+pub use job_limits::JobLimits;
+pub(super) use watch::{Excess, LimitWatch};

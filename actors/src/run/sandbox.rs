@@ -1,0 +1,166 @@
+//! The executor of this machine under `runner --sandbox`: its pool runs in a job host.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::io;
+use std::num::NonZeroUsize;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Recipient};
+use flotilla_messages::port::work::RemoteLease;
+use flotilla_messages::{CaseId, Cases};
+
+use super::proxy::{CaseMaker, MadeCases, Make};
+use crate::execution::confine::Confinement;
+use crate::execution::executor::{
+    ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult, Order,
+};
+use crate::execution::job_host::{HostOwner, HostSetup, JobHost};
+use crate::execution::pool::Setup;
+use crate::execution::scratch;
+
+/// How the tests on this machine are confined.
+#[derive(Clone, Debug)]
+pub struct SandboxOptions {
+    /// The command that starts a [job host](crate::execution::job_host).
+    pub command: Vec<OsString>,
+    /// What tests may access. They also get a temporary directory, which is their HOME and TMPDIR.
+    pub confinement: Confinement,
+}
+
+/// The leases of a sandbox that have no result yet, and where results go.
+struct SandboxLeases {
+    executor: ExecutorId,
+    scheduler: Recipient<ExecutorEvent>,
+    open: RefCell<BTreeMap<LeaseId, Lease>>,
+}
+
+impl SandboxLeases {
+    fn report(&self, kind: ExecutorEventKind) {
+        match &kind {
+            // The run has chosen the credit.
+            ExecutorEventKind::Ready { .. } => return,
+            ExecutorEventKind::Finished { lease, .. } => drop(self.open.borrow_mut().remove(lease)),
+            _ => {}
+        }
+        self.scheduler.do_send(ExecutorEvent { executor: self.executor, kind });
+    }
+}
+
+/// The job host of a run.
+pub(super) struct Sandbox {
+    pub host: JobHost,
+    leases: Rc<SandboxLeases>,
+}
+
+impl Sandbox {
+    /// Starts a job host that runs tests as a pool with this setup would.
+    pub fn start(
+        executor: ExecutorId,
+        jobs: NonZeroUsize,
+        setup: Setup,
+        SandboxOptions { command, mut confinement }: SandboxOptions,
+        scheduler: Recipient<ExecutorEvent>,
+    ) -> io::Result<Self> {
+        scratch::make(&setup.scratch)?;
+        let tmp = setup.scratch.into_os_string();
+        confinement.write.push(tmp.clone());
+        let mut env = setup.launcher.env().to_vec();
+        env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.clone())));
+        let host_setup = HostSetup {
+            run: setup.run,
+            jobs,
+            root: setup.launcher.root().into(),
+            scratch: tmp,
+            env,
+            builtin: setup.builtin,
+            output_cap: setup.output_cap,
+            memory: setup.memory,
+            writes_expected: setup.writes_expected,
+            viewed: setup.viewer.is_some(),
+            trials: setup.trials.all(),
+            ..HostSetup::bare(confinement)
+        };
+        let leases = Rc::new(SandboxLeases { executor, scheduler, open: RefCell::default() });
+        let for_events = Rc::clone(&leases);
+        let owner = HostOwner {
+            events: Box::new(move |kind| for_events.report(kind)),
+            trial_failed: Box::new(move |reason| setup.trials.report(reason)),
+            viewer: setup.viewer,
+        };
+        Ok(Self { host: JobHost::start(&command, &host_setup, owner)?, leases })
+    }
+
+    /// Returns the last part of what each running test has printed.
+    pub async fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
+        let outputs = self.host.outputs().await;
+        let open = self.leases.open.borrow();
+        outputs.into_iter().filter_map(|(lease, text)| Some((open.get(&lease)?.test, text))).collect()
+    }
+}
+
+/// An actor that makes the cases of its leases and hands them to a sandbox.
+pub(super) struct SandboxPool {
+    sandbox: Rc<Sandbox>,
+    maker: Addr<CaseMaker>,
+    /// The leases whose cases are being made.
+    making: BTreeSet<LeaseId>,
+}
+
+impl SandboxPool {
+    /// Starts the thread that makes cases.
+    pub fn new(sandbox: Rc<Sandbox>, cases: Arc<dyn Cases>) -> io::Result<Self> {
+        Ok(Self { sandbox, maker: CaseMaker::start(cases)?, making: BTreeSet::new() })
+    }
+
+    fn answer(&self, lease: LeaseId, ending: LeaseResult) {
+        self.sandbox.leases.report(ExecutorEventKind::Finished { lease, ending });
+    }
+}
+
+impl Actor for SandboxPool {
+    type Context = Context<Self>;
+}
+
+impl Handler<Order> for SandboxPool {
+    type Result = ();
+
+    fn handle(&mut self, order: Order, context: &mut Self::Context) {
+        match order {
+            Order::Assign(leases) => {
+                self.making.extend(leases.iter().map(|lease| lease.id));
+                self.sandbox.leases.open.borrow_mut().extend(leases.iter().map(|lease| (lease.id, *lease)));
+                self.maker.do_send(Make { leases, to: context.address().recipient() });
+            }
+            Order::Withdraw(leases) => {
+                let (here, there): (Vec<_>, _) =
+                    leases.into_iter().partition(|lease| self.making.remove(lease));
+                here.into_iter().for_each(|lease| self.answer(lease, LeaseResult::Withdrawn));
+                self.sandbox.host.withdraw(there.into_iter().map(|lease| lease.0).collect());
+            }
+            Order::Stop { kill } => self.sandbox.host.stop(kill),
+        }
+    }
+}
+
+impl Handler<MadeCases> for SandboxPool {
+    type Result = ();
+
+    fn handle(&mut self, MadeCases(made): MadeCases, _: &mut Self::Context) {
+        for (lease, case) in made {
+            if !self.making.remove(&lease) {
+                continue;
+            }
+            let urgent = self.sandbox.leases.open.borrow().get(&lease).is_some_and(|lease| lease.urgent);
+            match case {
+                Ok(case) => self
+                    .sandbox
+                    .host
+                    .run(RemoteLease { lease: lease.0, case: *case, keep_output: true }, urgent),
+                Err(failed) => self.answer(lease, LeaseResult::Failed(failed)),
+            }
+        }
+    }
+}

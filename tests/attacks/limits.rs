@@ -1,0 +1,88 @@
+//! A client's tests try to use up the machine.
+
+use std::fs;
+
+use crate::guest::Guest;
+use crate::machine::until;
+use crate::support::Ran;
+
+/// Asserts that a test ends its job for this reason, and that the peer runs the next one.
+fn assert_ends(guest: &Guest, script: &str, reason: &str) {
+    let ran = guest.run(script);
+    assert!(ran.code() != Some(0) && ran.all().contains(reason), "{script}: {}", ran.all());
+    assert_eq!(guest.run("exit 0").code(), Some(0));
+}
+
+#[test]
+fn a_job_above_its_memory_ends() {
+    const REASON: &str = "used more than 120 MiB";
+    let Some(guest) = Guest::of("full", "max-memory = 120") else { return };
+    assert_ends(&guest, "for n in 1 2 3; do setsid ./attack memory 50 & done; wait", REASON);
+    assert_ends(&guest, "./attack memfd 150", REASON);
+    assert_ends(&guest, "head -c 80M /dev/zero > /tmp/file; ./attack memory 50", REASON);
+    // Neither address space nor shared pages are mistaken for more.
+    guest.assert(&[("reserve 200", "ok"), ("shared 40", "ok")]);
+    let Some(guest) = Guest::of("partial", "max-memory = 120") else { return };
+    assert_ends(&guest, "./attack memory 150", REASON);
+}
+
+#[test]
+fn a_job_has_few_processes_and_dies_before_the_daemon() {
+    let Some(guest) = Guest::of("full", "max-processes = 60") else { return };
+    guest.assert(&[("forks 20", "ok"), ("forks 60", "Resource temporarily unavailable")]);
+    assert_eq!(guest.run("test $(cat /proc/self/oom_score_adj) -ge 500").code(), Some(0));
+}
+
+#[test]
+fn a_job_cannot_fill_the_disk() {
+    let Some(guest) = Guest::of("full", "max-disk = 5") else { return };
+    assert_eq!(guest.run("! truncate -s 6M file").code(), Some(0));
+    let script = "for n in $(seq 200); do head -c 1M /dev/urandom > file$n; sleep 0.05; done";
+    assert_ends(&guest, script, "wrote more than 5 MiB");
+}
+
+/// Regression: a test with a long time limit kept all other clients waiting.
+#[test]
+fn a_job_cannot_keep_the_machine_forever() {
+    let Some(guest) = Guest::of("full", "max-job-seconds = 1") else { return };
+    let ran = guest.run("sleep 100");
+    assert!(ran.all().contains("the job took more than 1 s"), "{}", ran.all());
+}
+
+/// Regression: files stayed until the client's next job, or for two weeks.
+#[test]
+fn what_tests_write_is_removed_at_the_end_of_the_job() {
+    let Some(guest) = Guest::of("full", "") else { return };
+    let ran = guest.run("attack=$PWD/attack; touch new; mkdir deep; for dir in deep $TMPDIR; do (cd $dir; $attack nest 3000); done");
+    assert!(ran.stdout().contains("ok\nok\n"), "{}", ran.all());
+    let workspace = guest.workspace();
+    until("only the tree is left", || {
+        let is_empty = |dir| fs::read_dir(dir).unwrap().next().is_none();
+        ["new", "deep"].iter().all(|name| !workspace.join(name).exists())
+            && is_empty(guest.peer.path("work/tmp"))
+            && is_empty(workspace.with_file_name("trash"))
+    });
+    assert!(workspace.join("attack").exists());
+}
+
+/// Regression: the daemon read these files itself, whatever their size, until the kernel killed it.
+#[test]
+fn sparse_and_endless_files_are_not_read() {
+    let Some(guest) = Guest::of("full", "") else { return };
+    let tree = &guest.tree;
+    tree.file("test/own/suite.toml", "kind = \"files\"\nfiles = \"*.js\"\ncommand = \"out/d8 {file}\"\n[judge]\nexpected = \"{dir}/{name}.out\"\n");
+    for name in ["a", "b", "c"] {
+        tree.file(
+            &format!("test/own/{name}.js"),
+            "cd test/own; truncate -s 3900M b.out; ln -sf /dev/zero c.out",
+        );
+        tree.file(&format!("test/own/{name}.out"), "");
+    }
+    let ran = Ran(guest.runner().arg("own").output().unwrap());
+    for reason in ["b.out: it is larger than 16 MiB", "c.out: it is a link that leaves the tree"] {
+        assert!(ran.stdout().contains(reason), "{}", ran.all());
+    }
+    let status = fs::read_to_string(format!("/proc/{}/status", guest.peer.pid().unwrap())).unwrap();
+    let peak = status.split("VmHWM:").nth(1).unwrap().split_whitespace().next().unwrap();
+    assert!(peak.parse::<u32>().unwrap() < 100_000, "{peak} kB");
+}

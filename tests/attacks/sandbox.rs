@@ -1,0 +1,76 @@
+//! `runner --sandbox`: the same job host for this machine's own tests.
+
+use std::os::unix::net::UnixListener;
+use std::process::Command;
+
+use flotilla_messages::for_tests::{processes_in, skipped};
+
+use crate::guest::{ECONNREFUSED, ENOENT, EROFS, ESRCH, assert_results, hostile_tree};
+use crate::support::terminal::Terminal;
+use crate::support::{Fixture, Ran, until};
+
+/// Returns the command that runs a tree in a sandbox. Reports a skipped test if that would not be a full one.
+fn sandboxed(tree: &Fixture) -> Option<Command> {
+    let args = ["--sandbox", "--variants=default"];
+    let complaint = Fixture::with(&[("empty", "")]).run(&args).stderr();
+    if !complaint.is_empty() {
+        skipped(&format!("full confinement: {complaint}"));
+        return None;
+    }
+    Some(tree.command(&args))
+}
+
+#[test]
+fn tests_get_the_tree_and_nothing_else_of_the_user() {
+    let (tree, secret) = (hostile_tree(), tempfile::NamedTempFile::new().unwrap());
+    let Some(runner) = sandboxed(&tree) else { return };
+    tree.file(".git/config", "");
+    let _open = UnixListener::bind(tree.root().join("socket")).unwrap();
+    let attacks = [
+        (&*format!("read {}", secret.path().display()), ENOENT),
+        (&*format!("kill {}", std::process::id()), ESRCH),
+        ("unix socket", ECONNREFUSED),
+        ("write .git/config", EROFS),
+        ("write $HOME/new", "ok"),
+        ("write new", "ok"),
+    ];
+    assert_results(&tree, runner, &attacks);
+    assert!(tree.path("new").exists());
+}
+
+#[test]
+fn the_report_is_the_same_as_without_a_sandbox() {
+    let tree = Fixture::with(&[("a", "echo good"), ("b", "echo bad; exit 3"), ("c", "kill -SEGV $$")]);
+    for option in ["--show-output=all", "--no-capture"] {
+        let Some(runner) = sandboxed(&tree) else { return };
+        let [inside, outside] = [runner, tree.command(&["--variants=default"])].map(|mut runner| {
+            let ran = Ran(runner.args(["-j1", "--random-seed=7", "--no-history", option]).output().unwrap());
+            // Without the duration.
+            (ran.code(), ran.stdout().rsplit_once('(').unwrap().0.to_owned())
+        });
+        assert!(inside.1.contains("good\n"), "{inside:?}");
+        assert_eq!(inside, outside);
+    }
+}
+
+#[test]
+fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
+    let tree = Fixture::with(&[("long", "echo half way; : > begun; exec sleep 100")]);
+    let Some(runner) = sandboxed(&tree) else { return };
+    let mut terminal = Terminal::new(80);
+    let mut shell = terminal.start(&["-m"], "\"$@\"; echo paused; read line; kill -KILL %1", &runner);
+    terminal.until("the test runs", |terminal| tree.path("begun").exists() && !terminal.is_untouched());
+    terminal.until("its output is shown", |terminal| {
+        terminal.type_keys(b"t");
+        terminal.text().contains("half way")
+    });
+    terminal.type_keys(b"\x1a");
+    terminal.until("the test is stopped", |terminal| {
+        let mut states =
+            tree.processes().into_iter().flat_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/stat")));
+        terminal.text().contains("paused") && states.any(|state| state.contains("(sleep) T"))
+    });
+    terminal.type_keys(b"\n");
+    terminal.wait(&mut shell);
+    until("nothing is left", || processes_in(&tree.root()) == 0);
+}
