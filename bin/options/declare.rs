@@ -1,7 +1,7 @@
 //! The declaration of an option.
 
-/// The harm that an option's value can do if someone other than the user chose it. One day, a file that comes with a
-/// checkout may be allowed to set harmless options only. An option that fits several classes has the most harmful one:
+/// The harm that an option's value can do if someone other than the user chose it. It decides what a `runner.toml`
+/// that comes with a checkout may set. An option that fits several classes has the most harmful one:
 /// `--outdir` is a directory, but its programs run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {

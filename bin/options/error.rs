@@ -14,13 +14,23 @@ pub enum ConfigError {
         /// The system's error.
         source: io::Error,
     },
-    /// The file has an unknown key or a value of the wrong type, or is not TOML.
+    /// The file has an unknown key or a value of the wrong type, sets what it must not, or is not TOML.
     #[error("cannot use {}: {detail}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
         /// What is wrong, with line, column and the line itself.
         detail: String,
+    },
+    /// The file was found, not given, and belongs to neither the user nor root.
+    #[error("cannot use {}: it belongs to another user (uid {uid}); {way_out}", path.display())]
+    OtherOwner {
+        /// The file.
+        path: PathBuf,
+        /// Its owner.
+        uid: u32,
+        /// What the user can do.
+        way_out: &'static str,
     },
     /// The file has no such profile.
     #[error("no profile '{name}' in {}{hint}", path.display())]

@@ -20,9 +20,17 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<(T, Table)>, Conf
         }
         Err(source) => return Err(ConfigError::Read { path: path.to_owned(), source }),
     };
+    parse(path, &text).map(Some)
+}
+
+/// The same for the text of a file that was read already.
+///
+/// # Errors
+/// [`ConfigError::Content`]
+pub fn parse<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(T, Table), ConfigError> {
     // As `T` first: its errors have line and column.
-    let read = toml::from_str::<T>(&text).and_then(|typed| Ok((typed, text.parse()?)));
-    read.map(Some).map_err(|error| ConfigError::Content {
+    let read = toml::from_str::<T>(text).and_then(|typed| Ok((typed, text.parse()?)));
+    read.map_err(|error| ConfigError::Content {
         path: path.to_owned(),
         detail: error.to_string().trim_end().to_owned(),
     })

@@ -28,6 +28,6 @@ pub mod paths;
 
 pub use declare::{Class, Declared, Declares, Item, Rule, all};
 pub use error::ConfigError;
-pub use file::read;
+pub use file::{parse, read};
 pub use key::{Section, SettingKey, hint_for};
 pub use layers::{Layer, environment, lay};

@@ -66,7 +66,8 @@ pub fn deserialize<'de, P: Paths, D: Deserializer<'de>>(from: D) -> Result<P, D:
     P::of(P::Texts::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid path"))
 }
 
-fn text(path: &Path) -> String {
+/// Returns the text that stands for a path in a layer.
+pub fn text(path: &Path) -> String {
     match path.to_str() {
         Some(text) => text.to_owned(),
         None => {

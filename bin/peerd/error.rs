@@ -45,6 +45,9 @@ pub enum CommandError {
         /// The first digits of the fingerprint of a machine with that name.
         digits: String,
     },
+    /// A word that is neither a fingerprint nor clearly a file.
+    #[error("{0} is not a fingerprint; if you mean a file, write ./{0}")]
+    BareName(String),
     /// A person has to compare codes.
     #[error(
         "pairing needs a terminal, because people compare a code; in scripts, run `peerd approve` on both machines with \

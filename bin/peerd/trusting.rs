@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::SystemTime;
 
+use ed25519_dalek::VerifyingKey;
 use flotilla_actors::trust::identity::{Home, public_key_file};
 use flotilla_actors::trust::{Input, Policy};
 use flotilla_messages::Fingerprint;
@@ -26,7 +27,7 @@ pub fn approve(home: &Home, named: &Path) -> Result<(), CommandError> {
         (Some(daemon), Some(digits)) => daemon.approve_known(digits)?,
         (Some(daemon), None) => {
             refuse_name(&daemon, named)?;
-            daemon.approve(public_key_file(named)?.to_bytes())?
+            daemon.approve(key_in(named)?.to_bytes())?
         }
         (None, digits) => {
             let mut offline = Offline::open(home, policy(home)?)?;
@@ -35,7 +36,7 @@ pub fn approve(home: &Home, named: &Path) -> Result<(), CommandError> {
                     let name = Fingerprint::resolve(digits, FEWEST_DIGITS_TO_APPROVE, offline.known())?;
                     offline.key(&name).ok_or(CommandError::NoKey(name))?
                 }
-                None => public_key_file(named)?,
+                None => key_in(named)?,
             };
             offline.change(Fingerprint::of(&key), Input::Approve(key))?
         }
@@ -43,9 +44,21 @@ pub fn approve(home: &Home, named: &Path) -> Result<(), CommandError> {
     print_change("approved", &changed)
 }
 
-/// Explains why a host name is not enough to approve a machine, unless there is a file of that name.
+/// Whether the user means a file. What is on disk has no say: a planted file could have the name of a machine.
+fn means_file(named: &Path) -> bool {
+    named.as_os_str().as_encoded_bytes().contains(&b'/') || named.extension().is_some_and(|end| end == "pem")
+}
+
+fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
+    if !means_file(named) {
+        return Err(CommandError::BareName(named.display().to_string()));
+    }
+    Ok(public_key_file(named)?)
+}
+
+/// Explains why a host name is not enough to approve a machine.
 fn refuse_name(daemon: &Online, named: &Path) -> Result<(), CommandError> {
-    let Some(name) = named.to_str().filter(|_| !named.exists()) else { return Ok(()) };
+    let Some(name) = named.to_str().filter(|_| !means_file(named)) else { return Ok(()) };
     match daemon.called(name)?.first() {
         Some(peer) => {
             Err(CommandError::OnlyNamed { name: name.to_owned(), digits: peer.fingerprint.short() })

@@ -113,12 +113,18 @@ enum Purpose {
 pub fn settings(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
     let sources = Sources {
         root,
+        root_given: cli.root.is_some(),
+        untrusted: cli.untrusted_tree,
+        user_directory: config::user_directory(),
         file: !cli.no_config,
         profile: cli.profile.as_deref(),
         variables: std::env::vars_os().collect(),
         options: std::mem::take(&mut cli.settings),
     };
-    let RunnerConfig { mut settings, warnings } = config::load(sources)?;
+    let RunnerConfig { mut settings, warnings, from_tree } = config::load(sources)?;
+    if !from_tree.is_empty() {
+        notice!("runner: the tree's runner.toml sets {}", from_tree.join(", "));
+    }
     for warning in warnings {
         notice!("runner: warning: {warning}");
     }

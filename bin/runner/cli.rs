@@ -75,6 +75,11 @@ options! {
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub no_config: bool,
 
+        /// Refuse settings in the tree's runner.toml that choose programs or peers. With --list or --cat, run no
+        /// command to list tests.
+        [harmless] #[arg(long, help_heading = "Tree and engine")]
+        pub untrusted_tree: bool,
+
         /// Apply [profile.NAME] in runner.toml, which overrides the file's other settings [env:
         /// FLOTILLA_RUNNER__PROFILE].
         [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config", help_heading = "Tree and engine")]
@@ -105,7 +110,7 @@ options! {
         [group] #[command(flatten)]
         pub test262: Test262,
 
-        /// List tests instead of running them.
+        /// List tests instead of running them. Some suites run a command for that, which -v prints.
         [harmless] #[arg(long, help_heading = "Listing")]
         pub list: bool,
 

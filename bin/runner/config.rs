@@ -1,4 +1,5 @@
-//! The sources of a run's settings: defaults < `runner.toml` < one of its profiles < environment < command line.
+//! The sources of a run's settings: defaults < the user's `runner.toml` < the tree's < a profile of these <
+//! environment < command line.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,10 @@ use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
 
-use crate::options::{ConfigError, Declares, Section, environment, hint_for, lay, read};
+use crate::options::{ConfigError, Declares, Section, environment, hint_for, lay};
+use crate::runner::config_file::ConfigFile;
 use crate::runner::settings::Settings;
+use crate::runner::tree_config::{TreeRights, notable};
 
 /// The value of `--shell` for the built-in shell.
 pub const BUILTIN: &str = "builtin";
@@ -29,6 +32,12 @@ const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
 pub struct Sources<'a> {
     /// The root of the tree.
     pub root: &'a Path,
+    /// Whether the user has named the root, and so accepts a file there whoever owns it.
+    pub root_given: bool,
+    /// Whether `--untrusted-tree` was given.
+    pub untrusted: bool,
+    /// The user's configuration directory.
+    pub user_directory: Option<PathBuf>,
     /// Whether `runner.toml` is read.
     pub file: bool,
     /// The profile that `--profile` names.
@@ -46,6 +55,8 @@ pub struct RunnerConfig {
     pub settings: Settings,
     /// One line for each variable that is ignored.
     pub warnings: Vec<String>,
+    /// The settings of the tree's file that choose programs, peers or what they see, as `key = value`.
+    pub from_tree: Vec<String>,
 }
 
 /// The settings as the section `runner`.
@@ -55,18 +66,19 @@ struct Sections {
     runner: Settings,
 }
 
-/// Merges all layers. The file is `runner.toml` in the root, else in the user's configuration directory; both are
+/// Merges all layers. The files are `runner.toml` in the root and in the user's configuration directory; both are
 /// optional.
 ///
 /// # Errors
 /// [`ConfigError`] if a layer is invalid, or there is no such profile.
 pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
-    let Sources { root, file, profile, variables, options } = sources;
-    let named = variables.iter().find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
+    let named = sources.variables.iter().find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
     let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
     // With --no-config, the variable that names a profile is ignored.
-    let profile = profile.map(str::to_owned).or(named.filter(|_| file));
-    let mut layers = if file { file_layers(root, profile.as_deref())? } else { Vec::new() };
+    let profile = sources.profile.map(str::to_owned).or(named.filter(|_| sources.file));
+    let files = if sources.file { file_layers(&sources, profile.as_deref())? } else { Vec::new() };
+    let mut layers: Vec<Table> = files.iter().map(|file| section(file.settings.clone())).collect();
+    let Sources { variables, options, .. } = sources;
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
     let (variables, warnings) = environment(SECTIONS, foreign, variables, check)?;
     for layer in variables {
@@ -76,37 +88,53 @@ pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         layers.push(layer_of(&from_here(runner)?, given)?);
     }
     layers.push(layer_of(&from_here(options)?, is_given)?);
+    let from_tree = from_tree(&files, &layers);
     let Sections { runner: settings } = lay(SECTIONS, layers)?;
-    Ok(RunnerConfig { settings, warnings })
+    Ok(RunnerConfig { settings, warnings, from_tree })
 }
 
-/// The layers of the file: its own settings, then those of the profile.
-fn file_layers(root: &Path, profile: Option<&str>) -> Result<Vec<Table>, ConfigError> {
-    let candidates = [Some(root.join(NAME)), user_directory().map(|dir| dir.join(NAME))];
-    for path in candidates.into_iter().flatten() {
-        let Some((settings, mut table)) = read::<Settings>(&path)? else { continue };
-        for settings in std::iter::once(&settings).chain(settings.profiles.settings()) {
-            settings
-                .check()
-                .map_err(|detail| ConfigError::Content { path: path.clone(), detail: detail.into() })?;
-        }
-        let profiles = table.remove("profile");
-        let mut layers = vec![section(table)];
-        if let Some(name) = profile {
-            let chosen = profiles.as_ref().and_then(|profiles| profiles.get(name)).and_then(Value::as_table);
-            let chosen = chosen.ok_or_else(|| ConfigError::Profile {
-                name: name.to_owned(),
-                path: path.clone(),
-                hint: other_profiles(name, &settings.profiles.names()),
-            })?;
-            layers.push(section(chosen.clone()));
-        }
-        return Ok(layers);
+/// The settings of a file, or of one of its profiles.
+struct FileLayer {
+    settings: Table,
+    of_tree: bool,
+}
+
+/// The layers of the files, the lowest first: the user's settings, the tree's, then their profiles in the same order.
+fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<FileLayer>, ConfigError> {
+    let user = sources.user_directory.as_ref().map(|dir| dir.join(NAME));
+    let user = user.map(|path| ConfigFile::read(path, Some("--no-config ignores it"))).transpose()?.flatten();
+    let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
+    let tree = ConfigFile::read(sources.root.join(NAME), (!sources.root_given).then_some(way_out))?;
+    let (mut layers, mut of_profile) = (Vec::new(), Vec::new());
+    for (file, of_tree) in [(&user, false), (&tree, true)] {
+        let Some(file) = file else { continue };
+        let rights = TreeRights { root: sources.root, untrusted: sources.untrusted, private: file.private };
+        let layer = |settings: &Table| {
+            let mut settings = settings.clone();
+            let admitted = if of_tree { rights.admit(&mut settings) } else { Ok(()) };
+            let refused = |detail| ConfigError::Content { path: file.path.clone(), detail };
+            admitted.map(|()| FileLayer { settings, of_tree }).map_err(refused)
+        };
+        layers.push(layer(&file.settings)?);
+        of_profile
+            .extend(profile.and_then(|name| file.profiles.get(name)?.as_table()).map(layer).transpose()?);
     }
-    match profile {
-        Some(name) => Err(ConfigError::NoFile(name.to_owned())),
-        None => Ok(Vec::new()),
+    if let Some(name) = profile.filter(|_| of_profile.is_empty()) {
+        let file = tree.or(user).ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
+        let hint = other_profiles(name, &file.profiles.keys().cloned().collect::<Vec<_>>());
+        return Err(ConfigError::Profile { name: name.to_owned(), path: file.path, hint });
     }
+    layers.append(&mut of_profile);
+    Ok(layers)
+}
+
+/// The tree's settings that are in use and that the user must be told about. `layers` begin with those of `files`.
+fn from_tree(files: &[FileLayer], layers: &[Table]) -> Vec<String> {
+    let of_tree = files.iter().enumerate().filter(|(_, file)| file.of_tree);
+    let above = |at: usize| layers.iter().skip(at + 1).filter_map(|layer| layer.get(SECTION));
+    of_tree
+        .flat_map(|(at, file)| notable(&file.settings, |key| above(at).any(|keys| keys.get(key).is_some())))
+        .collect()
 }
 
 /// The nearest profile name as a hint, else the list of profiles.
@@ -183,7 +211,7 @@ fn in_path(name: &str) -> Option<PathBuf> {
 }
 
 /// `$XDG_CONFIG_HOME/flotilla`, else `~/.config/flotilla`.
-fn user_directory() -> Option<PathBuf> {
+pub fn user_directory() -> Option<PathBuf> {
     let base = std::env::var_os("XDG_CONFIG_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute())
@@ -204,10 +232,15 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         if !file.is_empty() {
             std::fs::write(root.path().join(NAME), file).unwrap();
+            // Private, so that it may hold every key.
+            rustix::fs::chmod(root.path().join(NAME), rustix::fs::Mode::from_raw_mode(0o600)).unwrap();
         }
         let cli = Cli::parse_from(std::iter::once("runner").chain(words.iter().copied()));
         let sources = Sources {
             root: root.path(),
+            root_given: true,
+            untrusted: false,
+            user_directory: None,
             file: !cli.no_config,
             profile: cli.profile.as_deref(),
             variables: variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
@@ -344,8 +377,16 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         // With a file there is a layer below, so that the path goes through one.
         std::fs::write(root.path().join(NAME), "jobs = 1\n").unwrap();
-        let sources =
-            Sources { root: root.path(), file: true, profile: None, variables: Vec::new(), options };
+        let sources = Sources {
+            root: root.path(),
+            root_given: true,
+            untrusted: false,
+            user_directory: None,
+            file: true,
+            profile: None,
+            variables: Vec::new(),
+            options,
+        };
         let settings = load(sources).unwrap().settings;
         assert_eq!((settings.outdir, settings.inputs), (Some(odd.clone()), vec![odd]));
     }

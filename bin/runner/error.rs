@@ -10,6 +10,7 @@ use flotilla_suites::{OpenError, ProductsError};
 use crate::options::ConfigError;
 use crate::runner::builds::BuildsError;
 use crate::runner::debugger::DebuggerError;
+use crate::runner::owners::ForeignTree;
 use crate::runner::run;
 use crate::runner::special::SpecialError;
 
@@ -23,6 +24,8 @@ pub enum AppError {
          choose one with --root"
     )]
     NoRoot,
+    #[error(transparent)]
+    Foreign(#[from] ForeignTree),
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error("{0}")]
@@ -97,6 +100,8 @@ impl AppError {
             Self::Run(error) => error.exit_code(),
             Self::Debugger(error) => error.exit_code(),
             Self::List(_)
+            | Self::Foreign(_)
+            | Self::Config(ConfigError::OtherOwner { .. })
             | Self::NoData(_)
             | Self::Unreadable(_)
             | Self::Engine(_)

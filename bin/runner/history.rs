@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_actors::Reporter;
-use flotilla_actors::history::{DatabaseError, EngineFiles, HistoryReader, UnrunTest};
+use flotilla_actors::history::{BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest};
 use flotilla_actors::run::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::LONGEST_TEXT;
@@ -174,7 +174,7 @@ pub fn place(descriptions: &[Description], root: &Path) -> Option<PathBuf> {
         several => several.first().and_then(|first| first.build_dir.as_deref()).and_then(Path::parent),
     };
     match build {
-        Some(build) => Some(build.join(".flotilla/history.sqlite")),
+        Some(build) => Some(build.join(BUILD_HISTORY_DIR).join("history.sqlite")),
         None => {
             let name = root.file_name().unwrap_or_default().to_string_lossy();
             let mut key = Fnv::default();

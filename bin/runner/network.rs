@@ -35,6 +35,8 @@ const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
 const DURATIONS_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long a run lasts before it asks peers, in seconds; the default of `--network-min-seconds`.
 const DEFAULT_MIN_SECONDS: u32 = 3;
+/// The default of `--peer-timeout`, in seconds.
+const DEFAULT_PEER_TIMEOUT: u32 = 120;
 
 /// The other machines that a run can use.
 #[derive(Default)]
@@ -211,6 +213,7 @@ impl Network {
             inputs: selection(request.root, inputs, libraries, &settings.inputs),
             cache: home.path().join("data/inputs"),
             env: variables(&settings.env, request.tree.keeps_lang()),
+            timeout: Duration::from_secs(settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into()),
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })

@@ -19,10 +19,13 @@ use crate::runner::cli::Cli;
 use crate::runner::config::BUILTIN;
 use crate::runner::environment;
 use crate::runner::error::AppError;
+use crate::runner::list_commands::ListCommands;
+use crate::runner::owners;
 use crate::runner::settings::{self, Settings};
 
 /// The tree's root: as given, else found above the current directory. If the suites' directory is given
-/// (`named_suites`), the current directory does not have to look like a tree.
+/// (`named_suites`), the current directory does not have to look like a tree. A root that was not given must
+/// belong to the user or root.
 pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppError> {
     let path = match given {
         Some(path) => path.to_owned(),
@@ -30,7 +33,9 @@ pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppErro
             let here = std::env::current_dir()
                 .map_err(|source| AppError::Root { path: PathBuf::from("."), source })?;
             let found = flotilla_suites::find_root(&here);
-            found.or(named_suites.then_some(here)).ok_or(AppError::NoRoot)?
+            let found = found.or(named_suites.then_some(here)).ok_or(AppError::NoRoot)?;
+            owners::check(&found)?;
+            found
         }
     };
     path.canonicalize().map_err(|source| AppError::Root { path, source })
@@ -42,7 +47,7 @@ pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppErro
 /// An invalid shard, or a coverage directory that does not exist.
 pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Options, AppError> {
     Ok(Options {
-        listings: listings(settings, root),
+        listings: listings(cli, settings, root),
         lists: cli.lists(),
         features: cli.test262.features.clone(),
         framework: match cli.framework {
@@ -62,11 +67,16 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Opt
 }
 
 /// How commands that list tests are run: in the environment of tests, with a reaper.
-fn listings(settings: &Settings, root: &Path) -> Listings {
+fn listings(cli: &Cli, settings: &Settings, root: &Path) -> Listings {
     let launcher = Launcher::new(root.to_owned(), environment::of_tests(true));
     // Without it, a warning says what may happen.
     let reaper = std::env::current_exe().map(|program| reaper_command(&program)).unwrap_or_default();
-    let runner = Some(Arc::new(ListProcesses::new(launcher, reaper)) as Arc<dyn ListRunner>);
+    let commands = ListCommands {
+        processes: ListProcesses::new(launcher, reaper),
+        announced: cli.lists() && cli.verbose,
+        refused: cli.lists() && cli.untrusted_tree,
+    };
+    let runner = Some(Arc::new(commands) as Arc<dyn ListRunner>);
     let seconds = settings.list_timeout.map(|seconds| Duration::from_secs(seconds.into()));
     Listings { runner, timeout: seconds.unwrap_or(Listings::default().timeout), end: None }
 }

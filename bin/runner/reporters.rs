@@ -71,7 +71,13 @@ pub fn of_logs(
         let results = settings.json_test_results.as_ref().filter(|_| by_default)?;
         // No log is written beside a special file such as /dev/stdout.
         let is_special = results.metadata().is_ok_and(|meta| !meta.is_file());
-        (!is_special).then(|| results.with_file_name(name))
+        let log = results.with_file_name(name);
+        // The user has not named this file, so a link in its place may have come with the tree.
+        if log.is_symlink() {
+            notice!("runner: warning: {} is not written: it is a symbolic link", log.display());
+            return None;
+        }
+        (!is_special).then_some(log)
     };
     let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
     if let Some(path) = control.log_test_schedule.clone().or_else(|| beside("test_schedule.log")) {

@@ -201,6 +201,12 @@ options! {
         [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
         pub network_min_seconds: Option<u32>,
 
+        /// Give up a peer that makes no progress for this many seconds beyond the time limits of its tests [default:
+        /// 120].
+        [harmless]
+        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Other machines")]
+        pub peer_timeout: Option<u32>,
+
         /// Which unexpected results of peers to confirm on this machine before they count [default: auto].
         [harmless] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
         pub confirm_failures: Option<Confirm>,
@@ -285,11 +291,6 @@ pub struct Profiles(BTreeMap<String, Profile>);
 struct Profile(Settings);
 
 impl Profiles {
-    /// The names, sorted.
-    pub fn names(&self) -> Vec<String> {
-        self.0.keys().cloned().collect()
-    }
-
     /// The settings of each.
     pub fn settings(&self) -> impl Iterator<Item = &Settings> {
         self.0.values().map(|Profile(settings)| settings)
@@ -361,7 +362,7 @@ pub enum OnMissing {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Confirm {
-    /// The first 20.
+    /// The first 20, and all that a peer's confinement may have caused.
     Auto,
     /// All.
     All,
@@ -431,6 +432,9 @@ impl Settings {
         }
         if self.timeout == Some(0) {
             return Err("timeout must be at least 1 second");
+        }
+        if self.peer_timeout == Some(0) {
+            return Err("peer-timeout must be at least 1 second");
         }
         if self.list_timeout == Some(0) {
             return Err("list-timeout must be at least 1 second");

@@ -10,6 +10,7 @@
 //! | [`name`] | the names of a test, and their one printed form |
 //! | [`skip`] | why a test is skipped |
 //! | [`outcome`] | what a process did ([`Output`]) and how it is classified ([`Outcome`], [`Verdict`]) |
+//! | [`denial`] | signs in an output that a test ran into the confinement of a peer |
 //! | [`fingerprint`] | public keys: their encoding, their fingerprints, and how a prefix is resolved |
 //! | [`statement`] | which keys a key approves, signed |
 //! | [`mod@judge`] | from output to outcome, one file per kind of judge |
@@ -39,6 +40,7 @@ pub mod case;
 pub mod confinement;
 pub mod content;
 pub mod datagram;
+pub mod denial;
 pub mod event;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]

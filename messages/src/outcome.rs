@@ -163,6 +163,18 @@ impl Captured {
         self.bytes.split_at(self.bytes.len().saturating_sub(self.tail))
     }
 
+    /// Keeps at most `cap` bytes, the first and the last half of that, and frees the rest.
+    pub fn cut_to(&mut self, cap: usize) {
+        if self.bytes.len() <= cap {
+            return;
+        }
+        let (head, tail) = if self.cut() == 0 { (&*self.bytes, &*self.bytes) } else { self.parts() };
+        let head = &head[..head.len().min(cap - cap / 2)];
+        let tail = &tail[tail.len().saturating_sub(cap / 2)..];
+        let total = self.total.max(self.bytes.len() as u64);
+        *self = Self { bytes: [head, tail].concat(), total, tail: tail.len() };
+    }
+
     /// The text for users: UTF-8 with replacement characters, as V8 decodes it. A line says what was cut, and where.
     pub fn text(&self) -> Cow<'_, str> {
         if self.cut() == 0 {
@@ -257,6 +269,22 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stream_is_cut_to_its_ends_whatever_its_counts_claim() {
+        let stream = |bytes: &str, total, tail| Captured { bytes: bytes.into(), total, tail };
+        for (total, tail, cap, expected) in [
+            (8, 0, 8, stream("abcdefgh", 8, 0)),
+            (8, 0, 5, stream("abcgh", 8, 2)),
+            (99, 1, 4, stream("abh", 99, 1)),
+            (0, 0, 1, stream("a", 8, 0)),
+            (99, usize::MAX, 4, stream("gh", 99, 2)),
+        ] {
+            let mut captured = stream("abcdefgh", total, tail);
+            captured.cut_to(cap);
+            assert_eq!(captured, expected);
+        }
+    }
 
     fn ended(exit: Exit, timed_out: bool) -> Output {
         Output {

@@ -108,6 +108,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         cache: home.path().join("data/inputs"),
         engine: Engine::Native(Native { probes: inputs.probes, ..Native::here() }),
         env: vec![("LANG".into(), "C".into()), ("FIXTURE".into(), root.to_string_lossy().into())],
+        timeout: Duration::from_secs(120),
         timing: Timing::default(),
         daemon: None,
     }

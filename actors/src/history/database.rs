@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, Mode, OFlags, flock};
+
+use super::planted::guarded;
 
 /// The format of a kind of file.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +75,7 @@ pub enum DatabaseError {
         /// The error of SQLite.
         source: rusqlite::Error,
     },
-    /// The directory cannot be created, or the damaged file cannot be renamed.
+    /// The directory cannot be created or trusted, or the damaged file cannot be renamed.
     #[error("cannot use {}: {source}", path.display())]
     Io {
         /// The file or directory.
@@ -127,9 +129,11 @@ pub(super) fn open(path: &Path, schema: &Schema, create: bool) -> Result<Option<
             .map_err(|source| DatabaseError::Io { path: directory.to_owned(), source })?;
     }
     let failed = |source| DatabaseError::of(path, source);
-    let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let (name, mut flags) =
+        guarded(path).map_err(|source| DatabaseError::Io { path: path.to_owned(), source })?;
+    flags |= OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
-    let mut connection = Connection::open_with_flags(path, flags).map_err(failed)?;
+    let mut connection = Connection::open_with_flags(name, flags).map_err(failed)?;
     connection.busy_timeout(PATIENCE).map_err(failed)?;
     // A new file has nothing to lose, and the disk may be slow.
     connection.pragma_update(None, "synchronous", "off").map_err(failed)?;
@@ -218,6 +222,8 @@ pub(super) fn read(path: &Path, schema: &Schema) -> Result<Option<(Connection, i
     if !path.exists() {
         return Ok(None);
     }
+    let (name, guard) =
+        guarded(path).map_err(|source| DatabaseError::Io { path: path.to_owned(), source })?;
     let open = |name: &Path, flags| {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX | flags;
         let connection = Connection::open_with_flags(name, flags)?;
@@ -225,11 +231,11 @@ pub(super) fn read(path: &Path, schema: &Schema) -> Result<Option<(Connection, i
         let state = snapshot(&connection)?;
         Ok((connection, state))
     };
-    let opened = match open(path, OpenFlags::empty()) {
+    let opened = match open(&name, guard) {
         // SQLite creates a -wal file beside each file that it opens. If that is not allowed and there is none, then no
         // process is writing, and the file can be read as it is.
         Err(error) if is_refused(&error) && !with(path, "-wal").exists() => {
-            open(&immutable(path), OpenFlags::SQLITE_OPEN_URI)
+            open(&immutable(&name), guard | OpenFlags::SQLITE_OPEN_URI)
         }
         opened => opened,
     };
@@ -290,7 +296,9 @@ pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>,
     };
     // Two processes may have found the damage. The second must not rename the file that the first has created since.
     let guard = with(path, ".lock");
-    let lock = File::create(&guard).map_err(io(&guard))?;
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let lock = rustix::fs::open(&guard, flags, Mode::from_raw_mode(0o666)).map_err(io::Error::from);
+    let lock = File::from(lock.map_err(io(&guard))?);
     patient_lock(&lock).map_err(io(&guard))?;
     if is_whole(path, schema) {
         return Ok(None);

@@ -6,6 +6,7 @@
 //! | `record` | what is kept of a test, and how a run changes it; no file, no clock |
 //! | `digests` | tells whether a test or the engine has changed |
 //! | `database` | opens an SQLite file: creates it, upgrades it, or renames it if it is damaged |
+//! | `planted` | refuses links and other users' files in a build's `.flotilla` |
 //! | `db` | the history file of a build: reads and writes its tables |
 //! | `reader` | reads the same file, and changes nothing |
 //! | `store` | the durations file of a daemon, and its thread |
@@ -17,6 +18,7 @@ mod database;
 mod db;
 mod digests;
 mod mean;
+mod planted;
 mod reader;
 mod record;
 mod store;
@@ -25,6 +27,7 @@ pub use database::DatabaseError;
 pub use db::HistoryDb;
 pub use digests::{EngineFiles, TestDigests};
 pub use mean::{MOST_SAMPLES, Mean};
+pub use planted::BUILD_HISTORY_DIR;
 pub use reader::{HistoryReader, KeptTest};
 pub use record::{NewVerdict, Record, UnrunTest};
 pub use store::{DurationStore, Restored, Stored};

@@ -102,6 +102,8 @@ pub struct PeersOptions {
     pub engine: Engine,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
+    /// How long a peer may make no progress, on top of the time that its work may take.
+    pub timeout: Duration,
     /// The timeouts of links.
     pub timing: Timing,
     /// A session with this host's own daemon, if it runs. The run reports the speed of peers and unresponsive peers to

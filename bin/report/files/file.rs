@@ -130,7 +130,7 @@ impl Target {
             _ => {
                 let path = followed(path);
                 let draft = draft(&path);
-                File::create(&draft).and_then(|_| fs::remove_file(&draft))?;
+                create_draft(&draft).and_then(|_| fs::remove_file(&draft))?;
                 Ok(Self::Replaced(path))
             }
         }
@@ -170,8 +170,10 @@ pub(super) fn followed(path: &Path) -> PathBuf {
 /// file, if they are not the usual ones.
 pub(super) fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
     let draft = draft(path);
-    let written = fs::write(&draft, bytes)
-        .and_then(|()| permissions.map_or(Ok(()), |permissions| fs::set_permissions(&draft, permissions)));
+    let written = create_draft(&draft).and_then(|mut file| {
+        file.write_all(bytes)?;
+        permissions.map_or(Ok(()), |permissions| file.set_permissions(permissions))
+    });
     let replaced = written.and_then(|()| match fs::rename(&draft, path) {
         // A file on which another one is mounted, as containers do.
         Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
@@ -183,6 +185,13 @@ pub(super) fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions
         // The draft is useless now. An error of its removal would add nothing.
         let _ = fs::remove_file(&draft);
     })
+}
+
+/// Creates a draft without following a link: its name can be guessed.
+fn create_draft(draft: &Path) -> io::Result<File> {
+    // If something stays in the way, the next step reports it.
+    let _ = fs::remove_file(draft);
+    File::create_new(draft)
 }
 
 fn draft(path: &Path) -> PathBuf {
@@ -217,6 +226,18 @@ mod tests {
             assert_eq!(fs::read_to_string(&target).unwrap(), text);
             assert!(link.is_symlink());
         }
+    }
+
+    #[test]
+    fn a_link_in_place_of_the_draft_is_not_followed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, victim) = (dir.path().join("r.json"), dir.path().join("victim"));
+        let plant = || std::os::unix::fs::symlink(&victim, draft(&path)).unwrap();
+        plant();
+        let file = ReportFile::check(&path).unwrap();
+        plant();
+        file.write(b"report").unwrap();
+        assert!(path.is_file() && !victim.exists());
     }
 
     #[test]

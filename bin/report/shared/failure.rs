@@ -1,5 +1,6 @@
 //! The full report of a test: name, outcomes, reason, streams, difference, command.
 
+use flotilla_messages::denial::{PEERS_CONFINE, denial};
 use flotilla_messages::{Exit, Outcome, TestReport};
 
 use super::console::Console;
@@ -93,6 +94,9 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
     }
     if let Some(peer) = report.place.peer() {
         line(format!("Ran on {peer}. {}", times(report)).as_bytes());
+        if let Some(error) = report.output.as_ref().and_then(denial) {
+            line(format!("It got {error}: {PEERS_CONFINE}. --no-network runs it here.").as_bytes());
+        }
     }
     line(console.styled("1;31", &closing(report)).as_bytes());
     out

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use actix::Message;
+use flotilla_messages::denial::denial;
 use flotilla_messages::{CaseId, EventKind, Outcome, Place, Times};
 use tokio::sync::oneshot;
 
@@ -30,6 +31,12 @@ impl Attempt {
     /// Returns true if the test skipped itself.
     pub fn is_skipped(&self) -> bool {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip)
+    }
+
+    /// Returns the error in the test's output that confinement may have caused, if there is one.
+    pub fn denial(&self) -> Option<&'static str> {
+        let LeaseResult::Judged(judged) = &self.ending else { return None };
+        denial(&judged.run.output)
     }
 
     /// Returns the test's own number of reruns, if it has one.

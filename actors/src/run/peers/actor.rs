@@ -23,7 +23,9 @@ use crate::net::link::{self, Open};
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
 use crate::run::daemon_client::PeerChange;
 use crate::run::options::{PeersOptions, RunOptions};
-use crate::run::proxy::{CaseMaker, Distrust, JobTerms, PeerProxy, ProxyEvent, StopProxy, Target};
+use crate::run::proxy::{
+    CaseMaker, Distrust, JobTerms, PeerLimits, PeerProxy, ProxyEvent, StopProxy, Target,
+};
 use crate::run::scheduler::{HowMany, Rated, Rates, Scheduler};
 use crate::trust::TrustedKeys;
 
@@ -37,6 +39,7 @@ pub(in crate::run) struct Peers {
     packet: WorkPacket,
     max_heavy: usize,
     keep_output: bool,
+    limits: PeerLimits,
     cases: Arc<dyn Cases>,
     scheduler: Addr<Scheduler>,
     aggregator: Addr<ResultAggregator>,
@@ -100,6 +103,7 @@ impl Peers {
             tests: 0,
         };
         Self {
+            limits: PeerLimits { output_cap: options.output_cap, timeout: peers.timeout },
             options: peers,
             packet,
             max_heavy: options.max_heavy,
@@ -179,6 +183,7 @@ impl Peers {
             tree: Arc::new(tree),
             max_heavy: self.max_heavy,
             keep_output: self.keep_output,
+            limits: self.limits,
             link: Rc::new(link::Settings {
                 timing: self.options.timing,
                 open: self.open.clone(),
@@ -283,6 +288,7 @@ impl Handler<ProxyEvent> for Peers {
     fn handle(&mut self, event: ProxyEvent, context: &mut Self::Context) {
         let (ProxyEvent::Joined { executor, .. }
         | ProxyEvent::Caveat { executor, .. }
+        | ProxyEvent::Worked { executor }
         | ProxyEvent::Waits { executor, .. }
         | ProxyEvent::Over { executor, .. }
         | ProxyEvent::Sending { executor, .. }) = event;
@@ -297,6 +303,7 @@ impl Handler<ProxyEvent> for Peers {
                 let Some(name) = self.core.name(peer) else { return };
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
             }
+            ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
             ProxyEvent::Joined { key, sent, after, .. } => {
                 self.handle(Input::Joined { peer, sent, after }, context);

@@ -24,6 +24,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 pub(super) const STEADY: Duration = Duration::from_secs(10);
 /// If nothing else runs tests, an absent peer is dialled this many more times, which takes about seven seconds.
 pub(super) const MOST_DIALS_ALONE: u32 = 4;
+/// If nothing else runs tests, a peer is given up once it has joined and left this often in a row without a result.
+pub(super) const MOST_FRUITLESS_JOINS: u32 = 8;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
@@ -43,6 +45,8 @@ pub(super) enum Input {
         /// Time since the beginning of the dial.
         after: Duration,
     },
+    /// This peer has sent its first result since it joined.
+    Worked(usize),
     /// The peer works for other clients first.
     Waits {
         /// The peer's number.
@@ -151,6 +155,8 @@ struct RunPeer {
     left: Option<String>,
     /// Number of dials since the peer last stayed for [`STEADY`].
     dials: u32,
+    /// How often the peer has joined since its last result.
+    fruitless_joins: u32,
 }
 
 /// How a proxy ended.
@@ -201,6 +207,11 @@ impl Core {
                 self.look_whether_any_is_left(effects);
             }
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
+            Input::Worked(peer) => {
+                if let Some(peer) = self.peers.get_mut(peer) {
+                    peer.fruitless_joins = 0;
+                }
+            }
             // Tells the user why most tests run on this machine.
             Input::Waits { peer, ahead } => {
                 if let Some(peer) = self.peers.get(peer) {
@@ -248,7 +259,15 @@ impl Core {
 
     fn add(&mut self, target: Target, effects: &mut Vec<Effect>) {
         let state = PeerState::Pausing;
-        self.peers.push(RunPeer { target, state, moved: false, known: false, left: None, dials: 0 });
+        self.peers.push(RunPeer {
+            target,
+            state,
+            moved: false,
+            known: false,
+            left: None,
+            dials: 0,
+            fruitless_joins: 0,
+        });
         self.dial(self.peers.len() - 1, effects);
     }
 
@@ -282,6 +301,7 @@ impl Core {
         let Some(peer) = self.peers.get_mut(number).filter(dialled) else { return };
         let again = if peer.known { " again" } else { "" };
         (peer.state, peer.known) = (PeerState::Here(now), true);
+        peer.fruitless_joins += 1;
         let name = peer.target.name.clone();
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
@@ -323,7 +343,8 @@ impl Core {
         // A peer that never answered is most likely switched off. One that answered may return, and one that has moved
         // was dialled at the wrong address.
         let seen = peer.known || answered || peer.moved || (key.is_some() && peer.dials > 1);
-        let enough = self.alone && !others && peer.dials > MOST_DIALS_ALONE;
+        let is_absent = !others && peer.dials > MOST_DIALS_ALONE;
+        let enough = self.alone && (is_absent || peer.fruitless_joins >= MOST_FRUITLESS_JOINS);
         if again && seen && !enough {
             peer.state = PeerState::Pausing;
             let pause = pause(peer.dials);

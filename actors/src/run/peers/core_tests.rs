@@ -100,6 +100,23 @@ fn pauses_grow_until_a_peer_has_stayed() {
 }
 
 #[test]
+fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
+    for (works, expected) in [(false, Some(MOST_FRUITLESS_JOINS)), (true, None)] {
+        let mut world = World::new(true, Some(KEY));
+        let last = (1..100).find(|_| {
+            world.handle(Input::PauseOver(0));
+            world.join();
+            if works {
+                world.handle(Input::Worked(0));
+            }
+            world.now += STEADY;
+            matches!(world.over(Some(KEY), true, true)[..], [.., Effect::NoneLeft { .. }])
+        });
+        assert_eq!(last, expected);
+    }
+}
+
+#[test]
 fn changes_of_a_peer_are_reported() {
     let mut world = World::new(false, None);
     assert_eq!(notices(&world.join()), ["bob joined (12.3 kB sent in 0.2 s)"]);

@@ -17,15 +17,16 @@ use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};
-use super::core::{Core, Effect, Input};
+use super::core::{Core, Effect, Input, PeerLimits};
 use super::exchange::{Exchange, Grant, Grants, Holder, LARGE};
+use super::stall::TICK;
 use super::target::Target;
 use super::transfer::{self, Transfer};
 use super::wire_case::relocate;
 use crate::content::inputs::{Packs, SendError, Tree};
 use crate::execution::executor::{ExecutorEvent, ExecutorId, Order};
 use crate::kit::reactor_now;
-use crate::kit::shell::CoreActor;
+use crate::kit::shell::{CoreActor, run_later};
 use crate::net::link::{
     self, Admission, Close, Link, LinkEvent, LinkNews, SendMessage, Tls, TlsError, WaitForCapacity,
 };
@@ -54,6 +55,8 @@ pub struct JobTerms {
     pub max_heavy: usize,
     /// Whether peers send the output of tests that end as expected.
     pub keep_output: bool,
+    /// What the run accepts from each peer.
+    pub limits: PeerLimits,
     /// The settings of the links.
     pub link: Rc<link::Settings>,
     /// The actor that makes cases.
@@ -106,6 +109,11 @@ pub enum ProxyEvent {
         executor: ExecutorId,
         /// What that means for tests.
         caveat: &'static str,
+    },
+    /// The peer has sent its first result since it joined.
+    Worked {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
     },
     /// The peer works for other clients first.
     Waits {
@@ -162,7 +170,7 @@ impl PeerProxy {
     /// Creates a proxy for this peer. It dials when it is started.
     pub fn new(executor: ExecutorId, target: Target, job: Rc<JobTerms>) -> Self {
         let blobs = job.tree.files.len() + job.tree.directories.len();
-        let core = Core::new(blobs, job.keep_output, target.address.port());
+        let core = Core::new(blobs, job.keep_output, target.address.port(), job.limits);
         Self {
             executor,
             target,
@@ -187,6 +195,16 @@ impl PeerProxy {
         let number = u64::from(self.executor.0);
         self.link = Some(Link::dial(number, self.target.address, self.target.key, &tls, settings, owner));
         Ok(())
+    }
+
+    /// Lets the core count time until the proxy is over.
+    fn tick_later(context: &mut Context<Self>) {
+        run_later(context, TICK, |this, context| {
+            this.input(Input::Tick, context);
+            if !this.core.is_over() {
+                Self::tick_later(context);
+            }
+        });
     }
 
     /// Returns the key that the peer showed, if a link was up.
@@ -365,6 +383,7 @@ impl CoreActor for PeerProxy {
             Effect::Waits { ahead } => {
                 self.job.owner.do_send(ProxyEvent::Waits { executor: self.executor, ahead });
             }
+            Effect::Worked => self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor }),
             Effect::News(what) => {
                 self.job.news.do_send(ExecutorEvent { executor: self.executor, kind: what });
             }
@@ -389,6 +408,7 @@ impl Actor for PeerProxy {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
+        Self::tick_later(context);
         if let Err(error) = self.dial(context) {
             context.notify(Troubled(error.to_string()));
         }
@@ -457,6 +477,8 @@ impl Handler<Granted> for PeerProxy {
             _ if self.core.is_over() => {}
             Grant::Own(digests) => self.send_own(digests, context),
             Grant::Elsewhere(digests, Holder { key, address }) => {
+                let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
+                self.input(Input::Fetches(bytes), context);
                 for blobs in digests.chunks(MOST_FETCHED) {
                     let blobs = blobs.to_vec();
                     self.send(WorkMessage::Elsewhere { blobs, holder: key, address });
@@ -474,6 +496,7 @@ impl Handler<Packed> for PeerProxy {
             let (packed, unpacked) = (pack.data.len() as u64, u64::from(pack.unpacked));
             self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
             self.send(WorkMessage::Pack(pack));
+            self.input(Input::Took(unpacked), context);
         }
     }
 }

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::time::Duration;
 
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MOST_DIFFERENCE;
@@ -18,6 +19,7 @@ use flotilla_messages::port::work::{MOST_LEASES, RemoteEnding, RemoteLease, Remo
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
 
+use super::stall::{Awaited, StallWatch};
 use super::wire_case::size;
 use crate::execution::executor::{ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
 use crate::net::link::{End, words_of_peer};
@@ -34,6 +36,15 @@ const ASSIGN_BYTES: usize = 512 << 10;
 /// length.
 const MOST_CASE: usize = 3 << 20;
 
+/// What a run accepts from a peer.
+#[derive(Clone, Copy, Debug)]
+pub struct PeerLimits {
+    /// Number of bytes that are kept of each stream of a test.
+    pub output_cap: usize,
+    /// How long it may make no progress, on top of the time that its work may take.
+    pub timeout: Duration,
+}
+
 /// The inputs of a proxy.
 #[derive(Debug)]
 pub enum Input {
@@ -49,6 +60,12 @@ pub enum Input {
     Distrusted(String),
     /// A problem on this machine: for example, a file that was to be sent has changed.
     Trouble(String),
+    /// A second has passed.
+    Tick,
+    /// The link has taken this many bytes of inputs.
+    Took(u64),
+    /// The peer was told to get this many bytes of inputs from another one.
+    Fetches(u64),
     /// The scheduler leases tests to the peer.
     Assign(Vec<Lease>),
     /// The cases of some leases are made, in the order of the leases.
@@ -83,6 +100,8 @@ pub enum Effect {
         /// Number of clients ahead of this run.
         ahead: u16,
     },
+    /// The peer has sent its first result.
+    Worked,
     /// Report to the scheduler. Only after [`Effect::Join`].
     News(ExecutorEventKind),
     /// The proxy is over; no effect follows.
@@ -130,12 +149,18 @@ pub struct Core {
     /// Number of blobs that the peer may still request.
     blobs_left: usize,
     stray: usize,
+    output_cap: usize,
+    stall: StallWatch,
+    /// Whether the peer takes any tests at present.
+    has_credit: bool,
+    /// Whether the peer has sent a result.
+    worked: bool,
 }
 
 impl Core {
     /// Creates a core for a tree of this many blobs and the peer at this port. If `keep_output` is true, the peer sends the
     /// output of tests that end as expected.
-    pub fn new(blobs: usize, keep_output: bool, port: u16) -> Self {
+    pub fn new(blobs: usize, keep_output: bool, port: u16, limits: PeerLimits) -> Self {
         // A blob that was lost on the peer may be requested again.
         let blobs_left = blobs.saturating_mul(2);
         Self {
@@ -146,6 +171,10 @@ impl Core {
             leases: BTreeMap::new(),
             blobs_left,
             stray: 0,
+            output_cap: limits.output_cap,
+            stall: StallWatch::new(limits.timeout),
+            has_credit: false,
+            worked: false,
         }
     }
 
@@ -175,6 +204,9 @@ impl Core {
                 }));
             }
             Input::Suspected(_) => {}
+            Input::Tick => self.tick(effects),
+            Input::Took(bytes) => self.stall.took(bytes),
+            Input::Fetches(bytes) => self.stall.fetches(bytes),
             Input::Made(made) => self.made(made, effects),
             Input::Withdraw(leases) => self.withdraw(leases, effects),
             Input::Stop => self.stop(effects),
@@ -186,6 +218,28 @@ impl Core {
         matches!(self.state, ProxyState::Stopped | ProxyState::Over)
     }
 
+    /// Gives the peer up if it has kept the run waiting for too long.
+    fn tick(&mut self, effects: &mut Vec<Effect>) {
+        let mut has_tests = false;
+        for out in self.leases.values() {
+            if let Out::There { case, .. } = out {
+                self.stall.has(case);
+                has_tests = true;
+            }
+        }
+        let awaited = match self.state {
+            ProxyState::Queued if self.waits => Awaited::Turn,
+            ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
+            ProxyState::Serving if has_tests => Awaited::Result,
+            ProxyState::Serving if !self.has_credit => Awaited::Ready,
+            // An idle peer owes nothing, and the link has its own limits for dialling.
+            ProxyState::Serving | ProxyState::Dialling | ProxyState::Stopped | ProxyState::Over => return,
+        };
+        if let Some(reason) = self.stall.tick(awaited) {
+            self.over(reason, false, effects);
+        }
+    }
+
     fn on_message(&mut self, message: WorkMessage, effects: &mut Vec<Effect>) {
         if !message.is_within_limits() {
             return self.violated("too many entries in a message", effects);
@@ -193,6 +247,7 @@ impl Core {
         match (message, self.state) {
             (WorkMessage::Queue { ahead: 0 }, ProxyState::Queued) => {
                 self.state = ProxyState::Preparing;
+                self.stall.progressed();
                 effects.push(Effect::SendPacket);
             }
             (WorkMessage::Queue { ahead }, ProxyState::Queued) if !self.waits => {
@@ -212,9 +267,12 @@ impl Core {
             }
             (WorkMessage::Ready { credit }, ProxyState::Preparing) => {
                 self.state = ProxyState::Serving;
+                self.stall.progressed();
+                self.has_credit = credit > 0;
                 effects.push(Effect::Join { credit: bounded(credit) });
             }
             (WorkMessage::Ready { credit }, ProxyState::Serving) => {
+                self.has_credit = credit > 0;
                 effects.push(Effect::News(ExecutorEventKind::Ready { credit: bounded(credit) }));
             }
             (WorkMessage::News(news), ProxyState::Serving) => {
@@ -251,7 +309,14 @@ impl Core {
                 match self.leases.remove(&lease) {
                     Some(Out::There { case, withdrawn }) => {
                         effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
-                        let ending = ended(case, ending, withdrawn);
+                        let ending = ended(case, ending, withdrawn, self.output_cap);
+                        // Tests that were withdrawn or returned are leased again, so they are no progress.
+                        if !withdrawn && ending.as_expected().is_some() {
+                            self.stall.progressed();
+                            if !mem::replace(&mut self.worked, true) {
+                                effects.push(Effect::Worked);
+                            }
+                        }
                         effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
                     }
                     Some(Out::Making) => {
@@ -372,9 +437,11 @@ fn withdrawn(lease: LeaseId) -> Effect {
 }
 
 /// Converts a peer's answer about a test to a lease result.
-fn ended(case: Box<TestCase>, ending: RemoteEnding, withdrawn: bool) -> LeaseResult {
+fn ended(case: Box<TestCase>, ending: RemoteEnding, withdrawn: bool, output_cap: usize) -> LeaseResult {
     match ending {
         RemoteEnding::Judged(mut run) => {
+            run.output.stdout.cut_to(output_cap);
+            run.output.stderr.cut_to(output_cap);
             // The judge's texts come from the peer, too.
             run.judgement.why = run.judgement.why.map(|why| untrusted_lines(why, LONG));
             run.difference = run.difference.map(|text| untrusted_lines(text, MOST_DIFFERENCE + LONG));

@@ -9,12 +9,13 @@ use flotilla_messages::wire::{Codec, Limits};
 use flotilla_messages::{Captured, CaseId, Exit, Judgement, Memory, Outcome, Output};
 use proptest::prelude::*;
 
-use super::core::{Core, Effect, Input};
+use super::core::{Core, Effect, Input, PeerLimits};
 use crate::execution::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use crate::net::link::End;
 use crate::run::fake;
 
 const BLOBS: usize = 10;
+const LIMITS: PeerLimits = PeerLimits { output_cap: 100, timeout: Duration::from_secs(10) };
 
 fn lease(id: u64) -> Lease {
     Lease { id: LeaseId(id), test: CaseId(id), attempt: 1, urgent: false }
@@ -40,7 +41,7 @@ struct Bench {
 
 impl Bench {
     fn new() -> Self {
-        Self { core: Core::new(BLOBS, false, 9992), done: Vec::new() }
+        Self { core: Core::new(BLOBS, false, 9992, LIMITS), done: Vec::new() }
     }
 
     fn serving() -> Self {
@@ -59,6 +60,22 @@ impl Bench {
 
     fn say(&mut self, message: WorkMessage) -> &[Effect] {
         self.take(Input::Said(message))
+    }
+
+    /// Lets time pass, with `each` before each second. Returns how many the peer survives; `None` for all 1000.
+    fn lasts(&mut self, mut each: impl FnMut(&mut Self, u64)) -> Option<u64> {
+        (0..1000).find(|&second| {
+            each(self, second);
+            matches!(self.take(Input::Tick), [.., Effect::Over { again: false, .. }])
+        })
+    }
+
+    /// Gives the peer a test with a time limit of 20 s.
+    fn give(&mut self, id: u64) {
+        let mut case = made(id).1.unwrap();
+        (case.timeout, case.term_grace) = (Duration::from_secs(20), None);
+        self.take(Input::Assign(vec![lease(id)]));
+        self.take(Input::Made(vec![(LeaseId(id), Ok(case))]));
     }
 
     fn answers(&self) -> Vec<(u64, &LeaseResult)> {
@@ -232,6 +249,42 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
     assert!(!again(Input::Trouble("a file has changed".into())));
     assert!(!again(Input::Distrusted("revoked".into())));
     assert!(!again(Input::Stop));
+}
+
+#[test]
+fn a_peer_that_never_gets_ready_is_given_up_unless_inputs_flow() {
+    let lasts = |ahead: Option<u16>, each: fn(u64) -> Input| {
+        let mut bench = Bench::new();
+        bench.take(Input::Up);
+        if let Some(ahead) = ahead {
+            bench.say(WorkMessage::Queue { ahead });
+        }
+        bench.lasts(|bench, second| _ = bench.take(each(second)))
+    };
+    assert_eq!(lasts(None, |_| Input::Suspected(false)), Some(10));
+    assert_eq!(lasts(Some(2), |_| Input::Said(WorkMessage::Queue { ahead: 1 })), Some(300));
+    assert_eq!(lasts(Some(0), |_| Input::Said(WorkMessage::Queue { ahead: 0 })), Some(10));
+    assert_eq!(lasts(Some(0), |_| Input::Said(WorkMessage::Want(Vec::new()))), Some(10));
+    assert_eq!(lasts(Some(0), |_| Input::Took(100)), Some(10), "a trickle");
+    assert_eq!(lasts(Some(0), |_| Input::Took(20_000)), None);
+    assert_eq!(lasts(Some(0), |second| Input::Fetches(if second == 0 { 50_000_000 } else { 0 })), Some(60));
+}
+
+#[test]
+fn only_results_keep_a_peer_that_has_tests() {
+    assert_eq!(Bench::serving().lasts(|_, _| {}), None, "it has nothing to do");
+    assert_eq!(Bench::serving().lasts(|bench, _| _ = bench.say(WorkMessage::Ready { credit: 0 })), Some(10));
+    assert_eq!(Bench::serving().lasts(Bench::give), Some(30));
+    for (withdrawn, expected) in [(false, None), (true, Some(30))] {
+        let lasts = Bench::serving().lasts(|bench, second| {
+            if withdrawn {
+                bench.take(Input::Withdraw(vec![LeaseId(second)]));
+            }
+            bench.say(WorkMessage::News(vec![finished(second, failed())]));
+            bench.give(second + 1);
+        });
+        assert_eq!(lasts, expected);
+    }
 }
 
 #[derive(Clone, Debug)]

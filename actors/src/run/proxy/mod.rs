@@ -18,7 +18,7 @@
 //! - An expected outcome is believed. A peer that answers every test with PASS is found out by the first tests that are
 //!   expected to fail, since these come out unexpected. In a run without such tests it is not found out. A test that
 //!   fails unexpectedly passes if a lying peer reports PASS.
-//! - A peer that is silent, floods or breaks the protocol costs only time: its leases run elsewhere.
+//! - A peer that is silent, stalls, floods or breaks the protocol costs only time: its leases run elsewhere.
 //!
 //! Passes are not confirmed by sampling. A liar can hide a few failures among many passes: with three failures among
 //! 5000 tests, a sample of one in a hundred finds one or more of them in 3 % of all runs, for 1 % of the work. A broken
@@ -32,6 +32,7 @@
 //! | `exchange` | [`Exchange`]: where each peer gets a large blob from |
 //! | `cases` | [`CaseMaker`]: makes the cases of leases, away from the arbiter |
 //! | `peer_names` | [`PeerNames`]: what a run calls its peers |
+//! | `stall` | how long a peer may keep the run waiting |
 //! | `target` | [`Target`]: which peer a proxy dials |
 //! | `transfer` | the progress of the inputs that a peer has requested: another state machine |
 //! | `wire_case` | a case as it is sent, and its approximate size in bytes |
@@ -43,6 +44,7 @@ mod core;
 mod core_tests;
 mod exchange;
 mod peer_names;
+mod stall;
 mod target;
 mod transfer;
 mod wire_case;
@@ -50,7 +52,7 @@ mod wire_case;
 pub use actor::{Distrust, JobTerms, PeerProxy, ProxyEvent, StopProxy};
 pub use cases::CaseMaker;
 pub(super) use cases::{MadeCases, Make};
-pub use core::{Core, Effect, Input, Made};
+pub use core::{Core, Effect, Input, Made, PeerLimits};
 pub use exchange::Exchange;
 pub use peer_names::{PeerNames, shown_address};
 pub use target::Target;

@@ -18,6 +18,8 @@ const MOST_PENDING: usize = 3;
 pub(super) struct Held {
     pub(super) attempt: Attempt,
     pub(super) peer: String,
+    /// The error in its output that the peer's confinement may have caused.
+    pub(super) denial: Option<&'static str>,
     /// The lease that confirms it, once there is one.
     pub(super) here: Option<LeaseId>,
 }
@@ -31,6 +33,8 @@ struct PeerReliability {
     same: usize,
     /// Number of its unexpected results that were as expected here.
     differences: u32,
+    /// Whether a test has failed there only, after it was denied something.
+    confines: bool,
 }
 
 /// All results that are being confirmed.
@@ -51,10 +55,10 @@ impl Confirmations {
     }
 
     /// Whether the policy requires the next unexpected result of this peer to be confirmed. A peer that was found to
-    /// differ is checked even after enough results of others were right.
-    pub(super) fn wants(&self, peer: &str) -> bool {
+    /// differ is checked even after enough results of others were right, and so is a test that was `denied` something.
+    pub(super) fn wants(&self, peer: &str, denied: bool) -> bool {
         let differs = self.peers.get(peer).is_some_and(|peer| peer.differences > 0);
-        self.policy.one_more(self.confirmed) || (differs && self.policy != ConfirmFailures::Off)
+        self.policy.one_more(self.confirmed) || ((differs || denied) && self.policy != ConfirmFailures::Off)
     }
 
     pub(super) fn has(&self, index: Index) -> bool {
@@ -112,15 +116,22 @@ impl Confirmations {
         self.to_lease.push_back(index);
     }
 
-    /// Returns the peer whose result is held for this test.
-    pub(super) fn peer(&self, index: Index) -> Option<&str> {
-        self.held.get(&index).map(|held| held.peer.as_str())
+    /// Returns the result that is held for this test.
+    pub(super) fn get(&self, index: Index) -> Option<&Held> {
+        self.held.get(&index)
     }
 
     /// Records that a result of this peer could not be confirmed.
     pub(super) fn give_up(&mut self, peer: &str) {
         let peer = self.peers.entry(peer.to_owned()).or_default();
         peer.pending = peer.pending.saturating_sub(1);
+    }
+
+    /// Records that the peer's confinement explains a difference, which says nothing about its reliability. Returns
+    /// true the first time.
+    pub(super) fn excuse(&mut self, peer: &str) -> bool {
+        self.give_up(peer);
+        !std::mem::replace(&mut self.peers.entry(peer.to_owned()).or_default().confines, true)
     }
 
     /// Records the outcome of a confirmation. `differs`: the peer's unexpected result was as expected here.

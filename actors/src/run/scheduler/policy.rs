@@ -6,7 +6,8 @@ use std::time::Duration;
 /// Which unexpected results of peers are confirmed on this machine before they count (`--confirm-failures`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConfirmFailures {
-    /// All of them until [`AUTO_CONFIRMED`] are confirmed; from then on, only those of peers that were found to differ.
+    /// All of them until [`AUTO_CONFIRMED`] are confirmed; from then on, only those of peers that were found to differ,
+    /// and those that confinement may have caused.
     #[default]
     Auto,
     /// Every unexpected result of a peer.

@@ -10,7 +10,7 @@ use ed25519_dalek::pkcs8::{
 };
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::KeyError;
+use flotilla_messages::fingerprint::{FEWEST_DIGITS_TO_APPROVE, KeyError};
 use flotilla_messages::statement::{SignedStatement, Statement};
 use zeroize::Zeroizing;
 
@@ -103,9 +103,18 @@ impl fmt::Debug for Identity {
 ///
 /// # Errors
 /// [`HomeError`] when the file cannot be read, is larger than 4 KiB, or is anything else. A private key has an error of
-/// its own.
+/// its own, and so has a file whose name contains the fingerprint of another key.
 pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
-    read_public(path, true)
+    let key = read_public(path, true)?;
+    let found = Fingerprint::of(&key);
+    // People compare the name, not the content.
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    let is_other =
+        |digits: &str| digits.len() >= FEWEST_DIGITS_TO_APPROVE && !found.to_string().starts_with(digits);
+    if name.split(|char: char| !char.is_ascii_hexdigit()).any(is_other) {
+        return Err(HomeError::OtherKey { path: path.to_owned(), key: found });
+    }
+    Ok(key)
 }
 
 /// Reads a public key file like [`public_key_file`]; follows a symbolic link only if `follow` is true. Files that we

@@ -1,6 +1,7 @@
 //! Confirmation of results: this machine checks unexpected and skipped results of peers, and a peer whose results differ too often
 //! gets no more tests.
 
+use flotilla_messages::denial::PEERS_CONFINE;
 use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Times};
 
 use super::Core;
@@ -29,22 +30,28 @@ impl Core {
             let differs = attempt.as_expected() && !both_skipped;
             let differs_on = differs.then(|| held.peer.clone());
             self.count_attempt(index, attempt, differs_on, effects);
-            self.confirmation_ended(held.peer, differs, effects);
+            match held.denial {
+                Some(error) if differs => self.excuse(&held.peer, error, effects),
+                _ => self.confirmation_ended(held.peer, differs, effects),
+            }
             return;
         }
         // The peer may lack what the test needs, and this machine may have it.
         let in_question = !attempt.as_expected() || attempt.is_skipped();
+        let denial = (in_question && attempt.place != Place::Local).then(|| attempt.denial()).flatten();
         match &attempt.place {
-            Place::Peer(peer) if in_question && !self.reruns.has(index) && self.may_confirm(peer) => {
+            Place::Peer(peer)
+                if in_question && !self.reruns.has(index) && self.may_confirm(peer, denial.is_some()) =>
+            {
                 let peer = peer.clone();
-                self.hold(leased, Held { attempt, peer, here: None });
+                self.hold(leased, Held { attempt, peer, denial, here: None });
             }
             _ => self.count_attempt(index, attempt, None, effects),
         }
     }
 
-    fn may_confirm(&self, peer: &str) -> bool {
-        self.confirmations.wants(peer) && !self.ending.has_begun() && self.executors.has_local()
+    fn may_confirm(&self, peer: &str, denied: bool) -> bool {
+        self.confirmations.wants(peer, denied) && !self.ending.has_begun() && self.executors.has_local()
     }
 
     /// Holds a peer's unexpected result until this machine has run the test, too.
@@ -69,7 +76,7 @@ impl Core {
 
     /// Lets a result that cannot be confirmed count as it is. Does nothing if no result of this test is held.
     pub(super) fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Held { attempt, peer, here }) = self.confirmations.take(index) else { return };
+        let Some(Held { attempt, peer, here, .. }) = self.confirmations.take(index) else { return };
         self.confirmations.give_up(&peer);
         self.update_doubt(&peer);
         if let Some(lease) = here {
@@ -111,13 +118,21 @@ impl Core {
         // This may have been the last confirmation that the policy requires. If so, the results that wait count as they
         // are.
         for index in self.confirmations.take_unleased() {
-            let peer = self.confirmations.peer(index).map(str::to_owned);
-            if peer.is_some_and(|peer| self.may_confirm(&peer)) {
+            let held = self.confirmations.get(index);
+            if held.is_some_and(|held| self.may_confirm(&held.peer, held.denial.is_some())) {
                 self.confirmations.wait(index);
             } else {
                 self.release(index, effects);
             }
         }
+    }
+
+    /// Handles a test that failed only on a peer, with an error that confinement causes. The peer stays in the run.
+    fn excuse(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
+        if self.confirmations.excuse(peer) {
+            effects.push(Effect::notice(format!("a test got {error} on {peer} only: {PEERS_CONFINE}")));
+        }
+        self.update_doubt(peer);
     }
 
     fn update_doubt(&mut self, peer: &str) {

@@ -362,6 +362,33 @@ fn a_failure_on_a_peer_is_confirmed_here_before_it_counts() {
 }
 
 #[test]
+fn a_test_that_was_denied_something_is_always_confirmed_and_not_held_against_the_peer() {
+    let enough = u64::from(crate::run::scheduler::AUTO_CONFIRMED);
+    let mut core = Core::default();
+    let credit = |credit| Input::from_executor(HERE, ExecutorEventKind::Ready { credit });
+    peer(&mut core, BOB, 1);
+    join(&mut core, HERE, 1);
+    let mut said = Vec::new();
+    for test in 0..enough + 5 {
+        // So that the peer gets the test.
+        handled(&mut core, credit(0));
+        let lease = leases(&handled(&mut core, found(&[test])))[0].0;
+        handled(&mut core, credit(1));
+        let mut failure = ended(BOB, lease, Outcome::Fail);
+        if let Input::Executor(event) = &mut failure
+            && let ExecutorEventKind::Finished { ending: LeaseResult::Judged(judged), .. } = &mut event.kind
+        {
+            judged.run.output.stderr = Captured::whole("Permission denied");
+        }
+        assert_eq!(verdicts(&handled(&mut core, failure)), [], "{test}");
+        let here = if test < enough { Outcome::Fail } else { Outcome::Pass };
+        said.extend(notices(&handled(&mut core, ended(HERE, lease + 1, here))).into_iter().map(String::from));
+    }
+    let [only] = &said[..] else { panic!("{said:?}") };
+    assert!(only.starts_with("a test got EACCES on peer7 only: peers confine tests"), "{only}");
+}
+
+#[test]
 fn what_cannot_be_confirmed_counts_as_it_is() {
     let there = Place::Peer("peer7".into());
     let mut core = Core::default();

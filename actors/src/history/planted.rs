@@ -1,0 +1,44 @@
+//! Guards a history that is inside a tree, where a checkout or another user may have put links and files first.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use rusqlite::OpenFlags;
+
+use crate::kit::other_owner;
+
+/// The directory of the history in a build.
+pub const BUILD_HISTORY_DIR: &str = ".flotilla";
+
+/// Returns the path and the flags with which SQLite may open a file. Files in the user's own places, such as the cache
+/// directory, are not checked.
+///
+/// # Errors
+/// The file is in a [`BUILD_HISTORY_DIR`], and that directory or anything in it is a link or another user's.
+pub(super) fn guarded(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
+    let dir = path.parent().filter(|dir| dir.ends_with(BUILD_HISTORY_DIR));
+    let (Some(build), Some(name)) = (dir.and_then(Path::parent), path.file_name()) else {
+        return Ok((path.to_owned(), OpenFlags::empty()));
+    };
+    // The build may be behind a link, but SQLite's flag refuses links anywhere in the path.
+    let dir = build.canonicalize()?.join(BUILD_HISTORY_DIR);
+    check(&dir)?;
+    for entry in fs::read_dir(&dir)? {
+        check(&entry?.path())?;
+    }
+    Ok((dir.join(name), OpenFlags::SQLITE_OPEN_NOFOLLOW))
+}
+
+fn check(path: &Path) -> io::Result<()> {
+    let found = match path.symlink_metadata() {
+        // Another runner has just removed its journal.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        found => found?,
+    };
+    let fault = match other_owner(&found) {
+        _ if found.is_symlink() => "is a symbolic link".to_owned(),
+        Some(uid) => format!("belongs to another user (uid {uid})"),
+        None => return Ok(()),
+    };
+    Err(io::Error::other(format!("{} {fault}", path.file_name().unwrap_or_default().display())))
+}

@@ -1,0 +1,81 @@
+//! Notices a peer that keeps its link alive but gets nothing done.
+//!
+//! Time is counted in ticks, not read from a clock, so that a peer is not blamed for the time that this process was
+//! stopped. Only what brings the run nearer to its end is progress: a peer can repeat anything else for ever.
+
+use std::time::Duration;
+
+use flotilla_messages::TestCase;
+
+/// The time between two ticks.
+pub const TICK: Duration = Duration::from_secs(1);
+/// The factor on the timeout while the peer serves other clients, whose runs may be long.
+const QUEUE_FACTOR: u32 = 30;
+/// The slowest transfer of inputs that is waited for, in bytes per second.
+const SLOWEST_TRANSFER: u64 = 10_000;
+/// The same between two peers. Its progress cannot be seen from here, so the time is granted in advance.
+const SLOWEST_FETCH: u64 = 1_000_000;
+
+/// What a run waits for from a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Awaited {
+    /// The end of the jobs of other clients.
+    Turn,
+    /// Its offer to take tests.
+    Ready,
+    /// The result of any test that it has.
+    Result,
+}
+
+/// How long a peer has kept the run waiting.
+#[derive(Debug)]
+pub(super) struct StallWatch {
+    timeout: Duration,
+    waited: Duration,
+    /// The time that the peer's work may take, on top of the timeout.
+    granted: Duration,
+}
+
+impl StallWatch {
+    pub(super) fn new(timeout: Duration) -> Self {
+        Self { timeout, waited: Duration::ZERO, granted: Duration::ZERO }
+    }
+
+    /// The peer has delivered what was awaited.
+    pub(super) fn progressed(&mut self) {
+        *self = Self::new(self.timeout);
+    }
+
+    /// The peer has taken this many bytes of inputs.
+    pub(super) fn took(&mut self, bytes: u64) {
+        self.waited = self.waited.saturating_sub(time_for(bytes, SLOWEST_TRANSFER));
+    }
+
+    /// The peer is to get this many bytes from another one.
+    pub(super) fn fetches(&mut self, bytes: u64) {
+        self.granted = self.granted.saturating_add(time_for(bytes, SLOWEST_FETCH));
+    }
+
+    /// The peer has this test, and may be running it.
+    pub(super) fn has(&mut self, case: &TestCase) {
+        let setup = case.setup.as_ref().map_or(Duration::ZERO, |setup| setup.timeout);
+        let limit = case.timeout.saturating_add(case.term_grace.unwrap_or_default()).saturating_add(setup);
+        self.granted = self.granted.max(limit);
+    }
+
+    /// Counts one [`TICK`] of waiting. Returns the reason to give the peer up, if its time is over.
+    pub(super) fn tick(&mut self, awaited: Awaited) -> Option<String> {
+        self.waited += TICK;
+        let (factor, what) = match awaited {
+            Awaited::Turn => (QUEUE_FACTOR, "was still busy with other clients after"),
+            Awaited::Ready => (1, "was not ready for tests after"),
+            Awaited::Result => (1, "finished no test in"),
+        };
+        let limit = self.timeout.saturating_mul(factor).saturating_add(self.granted);
+        (self.waited > limit).then(|| format!("it {what} {} s (--peer-timeout)", limit.as_secs()))
+    }
+}
+
+fn time_for(bytes: u64, per_second: u64) -> Duration {
+    Duration::from_millis(bytes.saturating_mul(1000) / per_second)
+}

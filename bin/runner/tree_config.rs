@@ -1,0 +1,131 @@
+//! What a tree's own `runner.toml` may set. It comes with the checkout, so each option's [`Class`] decides.
+
+use std::path::{Component, Path, PathBuf};
+
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use toml::{Table, Value};
+
+use crate::options::{Class, Declares, all, paths};
+use crate::runner::settings::Settings;
+
+/// Directories whose files make version control run commands.
+const VERSION_CONTROL: [&str; 3] = [".git", ".hg", ".jj"];
+/// Where a refused setting is accepted.
+const ELSEWHERE: &str = "set it on the command line, in the environment or in ~/.config/flotilla/runner.toml";
+
+/// The rights of a tree's file.
+#[derive(Clone, Copy, Debug)]
+pub struct TreeRights<'a> {
+    /// The root of the tree.
+    pub root: &'a Path,
+    /// Whether `--untrusted-tree` was given.
+    pub untrusted: bool,
+    /// Whether the file is the user's and closed to others, which files of a checkout normally are not.
+    pub private: bool,
+}
+
+impl TreeRights<'_> {
+    /// Checks the settings of the file or of one profile, and makes its paths absolute.
+    ///
+    /// # Errors
+    /// Which setting is refused, why, and the way out.
+    pub fn admit(self, layer: &mut Table) -> Result<(), String> {
+        for option in all(Settings::OPTIONS) {
+            let key = option.key();
+            let Some(value) = layer.get_mut(&key) else { continue };
+            let admitted = match option.class {
+                Class::Path => self.anchor(value),
+                Class::Program | Class::Network | Class::Secret if self.untrusted => {
+                    Err("is refused with --untrusted-tree (--no-config ignores the file)".to_owned())
+                }
+                Class::Secret if !self.private => {
+                    Err("sends private data to peers, which a tree's file may do only with mode 0600"
+                        .to_owned())
+                }
+                Class::Harmless | Class::Program | Class::Network | Class::Secret => Ok(()),
+            };
+            admitted.map_err(|why| format!("{key} {why}; {ELSEWHERE}"))?;
+        }
+        Ok(())
+    }
+
+    /// Replaces a path by the absolute one, if that is below the root.
+    fn anchor(self, value: &mut Value) -> Result<(), String> {
+        // Read as the settings will read it: a path may be written in hexadecimal digits.
+        let path: Option<PathBuf> = paths::deserialize(value.clone()).map_err(|_| "is not a path")?;
+        let path = below(self.root, &path.unwrap_or_default());
+        let path = path.map_err(|why| format!("must stay below the root, but {} {why}", shown(value)))?;
+        *value = Value::String(paths::text(&path));
+        Ok(())
+    }
+}
+
+/// Returns the absolute form of a path below the root, or how it may lead elsewhere.
+fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
+    let mut reached = root.to_owned();
+    for component in path.strip_prefix(root).unwrap_or(path).components() {
+        match component {
+            Component::CurDir => continue,
+            Component::Normal(name) if VERSION_CONTROL.iter().any(|dir| name.eq_ignore_ascii_case(dir)) => {
+                return Err("belongs to version control");
+            }
+            Component::Normal(name) => reached.push(name),
+            Component::ParentDir => return Err("contains '..'"),
+            Component::RootDir | Component::Prefix(_) => return Err("is outside it"),
+        }
+        if reached.is_symlink() {
+            return Err("follows a symbolic link");
+        }
+    }
+    Ok(reached)
+}
+
+/// Returns the settings of a tree's layer that the user must be told about, as `key = value`. `replaced` says whether a
+/// higher layer has a key.
+pub fn notable(layer: &Table, replaced: impl Fn(&str) -> bool) -> Vec<String> {
+    let options = all(Settings::OPTIONS).into_iter();
+    let notable = options.filter(|option| !matches!(option.class, Class::Harmless | Class::Path));
+    let used = notable.filter(|option| option.rule.append || !replaced(&option.key()));
+    used.filter_map(|option| Some(format!("{} = {}", option.key(), shown(layer.get(&option.key())?))))
+        .collect()
+}
+
+fn shown(value: &Value) -> String {
+    untrusted_text(value.to_string(), LONG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn admitted(key: &str, value: &str, untrusted: bool, private: bool) -> Option<Table> {
+        let mut layer = Table::from_iter([(key.to_owned(), value.into())]);
+        TreeRights { root: Path::new("/no/tree"), untrusted, private }.admit(&mut layer).ok().map(|()| layer)
+    }
+
+    #[test]
+    fn the_class_decides_for_every_option() {
+        for option in all(Settings::OPTIONS) {
+            let key = option.key();
+            let may = |untrusted, private| admitted(&key, "x", untrusted, private).is_some();
+            let named = !notable(&admitted(&key, "x", false, true).unwrap(), |_| false).is_empty();
+            let expected = match option.class {
+                Class::Harmless | Class::Path => (true, true, false),
+                Class::Program | Class::Network => (true, false, true),
+                Class::Secret => (false, false, true),
+            };
+            assert_eq!((may(false, false), may(true, true), named), expected, "{key}");
+        }
+    }
+
+    #[test]
+    fn paths_stay_below_the_root_however_they_are_written() {
+        let report = |path| admitted("junitout", path, false, true).map(|layer| layer["junitout"].clone());
+        for path in ["out/r", "./out//r", "/no/tree/out/r"] {
+            assert_eq!(report(path), Some("/no/tree/out/r".into()), "{path}");
+        }
+        for path in ["/r", "/no/tree2/r", "/no/tree/../r", "a/../../r", "a/.Git/config", "\0bytes 2f72"] {
+            assert_eq!(report(path), None, "{path:?}");
+        }
+    }
+}
