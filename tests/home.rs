@@ -18,11 +18,11 @@ fn run(fixture: &Fixture, machine: &Machine) -> Ran {
 fn a_daemon_with_another_identity_is_reported_and_the_tests_still_run() {
     let fixture = Fixture::with(&[("a", "exit 0")]);
     let (ours, theirs) = (Machine::new(), Machine::running());
-    fs::copy(theirs.path("data/peerd.ports"), ours.path("data/peerd.ports")).unwrap();
+    std::os::unix::fs::symlink(theirs.home().socket(), ours.home().socket()).unwrap();
     let ran = run(&fixture, &ours);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let said = ran.stderr();
-    let local = theirs.ports().unwrap().local.to_string();
+    let local = ours.home().socket().display().to_string();
     for part in
         [&*local, "a different identity", &ours.name(), &theirs.name(), "all tests run on this machine"]
     {
@@ -39,7 +39,8 @@ fn a_daemon_with_our_identity_and_a_stopped_daemon_need_no_message() {
     machine.done(&["stop"]);
     assert_eq!(run(&fixture, &machine).stderr(), "");
     fs::write(machine.path("data/peerd.ports"), ports).unwrap();
-    assert_eq!(run(&fixture, &machine).stderr(), "", "a file of a daemon that was killed");
+    drop(std::os::unix::net::UnixListener::bind(machine.home().socket()).unwrap());
+    assert_eq!(run(&fixture, &machine).stderr(), "", "files of a daemon that was killed");
 }
 
 #[test]

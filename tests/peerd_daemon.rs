@@ -21,12 +21,12 @@ fn start_prints_pid_and_fingerprint_and_stop_stops_the_daemon() {
     let pid = machine.pid().unwrap();
     assert_eq!(said, format!("peerd is running (pid {pid}), fingerprint {}\n", machine.name()));
     let ports = machine.ports().unwrap();
-    for address in [ports.local, ports.work, ports.status] {
+    for address in [ports.work, ports.status] {
         assert!(TcpStream::connect(address).is_ok(), "{address}");
     }
     assert_eq!(machine.done(&["stop"]), format!("peerd has stopped (pid {pid})\n"));
-    assert!(TcpStream::connect(ports.local).is_err());
-    for left in ["data/peerd.pid", "data/peerd.ports"] {
+    assert!(TcpStream::connect(ports.work).is_err());
+    for left in ["data/peerd.pid", "data/peerd.ports", "data/peerd.sock"] {
         assert!(!machine.path(left).exists(), "{left} is left");
     }
     machine.refused(&["stop"], 1, &["peerd is not running"]);
@@ -102,7 +102,7 @@ fn the_next_daemon_gets_the_ports_of_the_one_before() {
     let machine = Machine::running();
     let ports = machine.ports().unwrap();
     let set = |section: &str, address| format!("{section}.address={address}");
-    let sets = [set("local", ports.local), set("work", ports.work), set("status", ports.status)];
+    let sets = [set("work", ports.work), set("status", ports.status)];
     let args: Vec<&str> = sets.iter().flat_map(|set| ["--set", set]).collect();
     for _ in 0..3 {
         succeeded(machine.serving("restart", &args).output().unwrap());
@@ -245,10 +245,7 @@ fn the_service_manager_is_notified_of_start_and_stop() {
 fn stop_sends_a_signal_when_the_local_port_does_not_answer() {
     let machine = Machine::running();
     let pid = machine.pid().unwrap();
-    let ports = fs::read_to_string(machine.path("data/peerd.ports")).unwrap();
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let changed = ports.replace(&machine.ports().unwrap().local.to_string(), &nobody);
-    fs::write(machine.path("data/peerd.ports"), changed).unwrap();
+    fs::remove_file(machine.home().socket()).unwrap();
     let output = machine.run(&["stop"]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{said}");

@@ -6,20 +6,12 @@ mod machine;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::Stdio;
 
 use flotilla_messages::statement::SignedStatement;
 use machine::{Machine, until};
 use serde_json::Value;
-
-/// Makes commands look for the daemon's Local port at another address.
-fn mislead(machine: &Machine, address: SocketAddr) {
-    let file = machine.path("data/peerd.ports");
-    let ports = fs::read_to_string(&file).unwrap();
-    fs::write(&file, ports.replace(&machine.ports().unwrap().local.to_string(), &address.to_string()))
-        .unwrap();
-}
 
 #[test]
 fn approvals_and_revocations_by_the_daemon_are_saved() {
@@ -90,7 +82,7 @@ fn status_shows_peers_ports_and_refused_connections() {
     assert_eq!(seen["fingerprint"], machine.name());
     assert_eq!(seen["pid"], machine.pid().unwrap());
     let addresses: Vec<_> = seen["ports"].as_array().unwrap().iter().map(|port| &port["address"]).collect();
-    for address in [ports.local, ports.work, ports.status] {
+    for address in [ports.work, ports.status] {
         assert!(addresses.contains(&&address.to_string().into()), "{address} is not in {seen}");
     }
     let text = machine.done(&["status", "-v"]);
@@ -113,9 +105,9 @@ fn watching_continues_until_the_reader_leaves() {
 #[test]
 fn a_daemon_with_another_identity_is_detected() {
     let (machine, other) = (Machine::running(), Machine::running());
-    mislead(&machine, other.ports().unwrap().local);
+    fs::rename(other.home().socket(), machine.home().socket()).unwrap();
     for command in ["peers", "status"] {
-        machine.refused(&[command], 1, &["a different identity", &other.ports().unwrap().local.to_string()]);
+        machine.refused(&[command], 1, &["a different identity", "data/peerd.sock"]);
     }
     assert!(!machine.done(&["fingerprint"]).is_empty());
     let output = machine.run(&["stop"]);
@@ -126,8 +118,7 @@ fn a_daemon_with_another_identity_is_detected() {
 #[test]
 fn a_port_that_does_not_answer_is_named() {
     let machine = Machine::running();
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    mislead(&machine, nobody);
-    machine.refused(&["peers"], 1, &["peerd is not responding", &nobody.to_string()]);
+    fs::remove_file(machine.home().socket()).unwrap();
+    machine.refused(&["peers"], 1, &["peerd is not responding", "data/peerd.sock"]);
     machine.refused(&["revoke", &"7".repeat(64)], 1, &["peerd is not responding"]);
 }

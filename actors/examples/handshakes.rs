@@ -2,6 +2,7 @@
 //!
 //! `cargo run --release -p flotilla-actors --example handshakes [SECONDS]`
 
+use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -75,7 +76,7 @@ async fn measure(duration: Duration) -> Result<(), Box<dyn std::error::Error>> {
     let (server_tls, client_tls) = (tls(&server)?, tls(&client)?);
     let settings = Rc::new(Settings::new(Hello::of_this_build(1)));
     let quotas = Quotas { per_key: 1024, ..Quotas::default() };
-    let at = ([127, 0, 0, 1], 0).into();
+    let at = SocketAddr::from(([127, 0, 0, 1], 0));
     let owner = Server.start().recipient();
     let listening = listen(at, server_tls, Rc::clone(&settings), quotas, owner).await?;
     let (over, mut ends) = unbounded_channel();

@@ -84,7 +84,6 @@ fn settings(port: u16) -> Settings {
     let interfaces = Interfaces::Only(vec!["lo".to_owned()]);
     let network = Network { port, interfaces, ..Network::default() };
     Settings {
-        local: anywhere,
         work: anywhere,
         status: anywhere,
         discovery: Some(UdpSettings { network, ..UdpSettings::default() }),

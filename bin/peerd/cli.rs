@@ -145,6 +145,9 @@ options! {
     /// `peerd peers`.
     #[derive(Debug, Args)]
     pub struct PeersArgs {
+        /// Show all machines that are not trusted, not just 20. Implied by --json.
+        [harmless] #[arg(long)]
+        pub all: bool,
         /// Print JSON, one object per line.
         [harmless] #[arg(long)]
         pub json: bool,

@@ -54,7 +54,7 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
         Command::Approve(args) => trusting::approve(home, &args.key),
         Command::Revoke(args) => trusting::revoke(home, &args.key),
-        Command::Peers(args) => trusting::show_peers(home, args.json),
+        Command::Peers(args) => trusting::show_peers(home, &args),
         Command::Pair(args) => pair::pair(home, args.host.as_deref()),
         Command::Status(args) => trusting::show_status(home, &args),
         // These need no home.

@@ -69,8 +69,10 @@ fn end(home: &Home) -> Result<u32, StopError> {
 fn request_shutdown(home: &Home, identity: Identity) -> Result<(), String> {
     let ports = home.ports().map_err(|error| error.to_string())?;
     let Some(ports) = ports else { return Err("the daemon is still starting".to_owned()) };
+    let local = home.local_port(Some(ports));
     let asked = async {
-        let mut client = Client::connect(ports.local, &identity).await.map_err(|error| error.to_string())?;
+        let mut client =
+            Client::connect(local.clone(), &identity).await.map_err(|error| error.to_string())?;
         let answer = client.ask(Question::Shutdown).await;
         client.close().await;
         answer.map_err(|error| error.to_string())
@@ -79,7 +81,7 @@ fn request_shutdown(home: &Home, identity: Identity) -> Result<(), String> {
         actix::System::new().block_on(async { actix_rt::time::timeout(ANSWER_TIMEOUT, asked).await });
     match answer {
         Ok(asked) => asked.map(|_| ()),
-        Err(_) => Err(format!("{} did not answer within {} s", ports.local, ANSWER_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("{local} did not answer within {} s", ANSWER_TIMEOUT.as_secs())),
     }
 }
 

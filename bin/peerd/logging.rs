@@ -2,12 +2,12 @@
 //!
 //! A line looks like `2026-11-22T21:03:35.123Z warn  link: ...`. Control characters are escaped, because much of the
 //! text comes from other machines. The daemon survives lines that cannot be written: they are counted, and the next
-//! line that can be written reports how many were lost.
+//! line that can be written reports how many were lost. A full file is renamed to `FILE.1`.
 
 use std::fmt::Write as _;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -85,7 +85,7 @@ impl Logs {
     /// # Errors
     /// [`LogError`].
     pub fn start(path: PathBuf, settings: &config::Log, terminal: Terminal) -> Result<Self, LogError> {
-        let file = Arc::new(LogFile::open(path)?);
+        let file = Arc::new(LogFile::open(path, u64::from(settings.limit.get()) << 20)?);
         let on = Arc::new(AtomicBool::new(true));
         let mut to_file = dispatch(settings);
         let fixed_level = match terminal {
@@ -134,6 +134,8 @@ impl Logs {
 #[derive(Debug)]
 struct LogFile {
     path: PathBuf,
+    /// The size in bytes that the file does not grow beyond.
+    limit: u64,
     state: Mutex<State>,
 }
 
@@ -147,9 +149,9 @@ struct State {
 }
 
 impl LogFile {
-    fn open(path: PathBuf) -> Result<Self, LogError> {
+    fn open(path: PathBuf, limit: u64) -> Result<Self, LogError> {
         let file = append(&path)?;
-        Ok(Self { path, state: Mutex::new(State { file, lost: 0, torn: false }) })
+        Ok(Self { path, limit, state: Mutex::new(State { file, lost: 0, torn: false }) })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -165,7 +167,40 @@ impl LogFile {
     }
 
     fn write(&self, line: &str) {
-        self.state().write(line);
+        let mut state = self.state();
+        if let Err(error) = self.rotate(&mut state, line.len() as u64) {
+            // Better to lose old lines than new ones, or the disk.
+            if state.file.set_len(0).is_ok() {
+                state.write(&format!(
+                    "{} error peerd: cannot rotate the log, so it was emptied: {error}\n",
+                    now()
+                ));
+            }
+        }
+        state.write(line);
+    }
+
+    /// Begins a new file if the open one has no room for `more` bytes.
+    fn rotate(&self, state: &mut State, more: u64) -> io::Result<()> {
+        // The size is not counted here, since others may truncate the file.
+        let is_full = |open: &Metadata| open.is_file() && open.len() + more > self.limit;
+        let Some(open) = state.file.metadata().ok().filter(is_full) else { return Ok(()) };
+        match std::fs::symlink_metadata(&self.path) {
+            // Such as /dev/stdout: the file behind it is somebody else's.
+            Ok(named) if named.is_symlink() => return Ok(()),
+            Ok(named) if (named.dev(), named.ino()) == (open.dev(), open.ino()) => {
+                let mut old = self.path.clone().into_os_string();
+                old.push(".1");
+                std::fs::rename(&self.path, old)?;
+            }
+            // It has been renamed already.
+            _ => {}
+        }
+        // If this fails, the next line tries again.
+        if let Ok(file) = append(&self.path) {
+            (state.file, state.torn) = (file, false);
+        }
+        Ok(())
     }
 }
 
@@ -314,7 +349,7 @@ mod tests {
     fn a_renamed_file_is_left_when_it_is_reopened() {
         let dir = tempfile::tempdir().unwrap();
         let (path, old) = (dir.path().join("log/peerd.log"), dir.path().join("log/peerd.log.1"));
-        let file = LogFile::open(path.clone()).unwrap();
+        let file = LogFile::open(path.clone(), 1000).unwrap();
         file.write("one\n");
         std::fs::rename(&path, &old).unwrap();
         file.write("two\n");
@@ -322,6 +357,21 @@ mod tests {
         file.write("three\n");
         assert_eq!(std::fs::read_to_string(old).unwrap(), "one\ntwo\n");
         assert_eq!(std::fs::read_to_string(path).unwrap(), "three\n");
+    }
+
+    #[test]
+    fn a_full_log_replaces_the_previous_one_or_else_is_emptied() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, old) = (dir.path().join("log"), dir.path().join("log.1"));
+        let read = |path| std::fs::read_to_string(path).unwrap();
+        let file = LogFile::open(path.clone(), 4).unwrap();
+        (1..=6).for_each(|number| file.write(&format!("{number}\n")));
+        assert_eq!([read(&old), read(&path)], ["3\n4\n", "5\n6\n"]);
+        std::fs::remove_file(&old).unwrap();
+        std::fs::create_dir(&old).unwrap();
+        file.write("7\n");
+        let text = read(&path);
+        assert!(text.lines().next().unwrap().contains("emptied") && text.ends_with("\n7\n"), "{text}");
     }
 
     proptest::proptest! {

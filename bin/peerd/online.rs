@@ -1,7 +1,6 @@
 //! Sends requests to the daemon that runs on this home.
 
-use std::net::SocketAddr;
-
+use flotilla_actors::kit::Endpoint;
 use flotilla_actors::run::daemon_client::{AskError, Client, ConnectError};
 use flotilla_actors::run::proxy::PeerNames;
 use flotilla_actors::trust::identity::{Home, HomeError, Identity};
@@ -47,7 +46,7 @@ pub enum OnlineError {
 
 /// The daemon of a home.
 pub struct Online {
-    local: SocketAddr,
+    local: Endpoint,
     identity: Identity,
 }
 
@@ -60,7 +59,7 @@ impl Online {
         let identity = home.identity()?;
         let Some(pid) = home.daemon()? else { return Ok(None) };
         let ports = home.ports()?.ok_or(OnlineError::Starting(pid))?;
-        Ok(Some(Self { local: ports.local, identity }))
+        Ok(Some(Self { local: home.local_port(Some(ports)), identity }))
     }
 
     /// Connects to the daemon for as long as `asking` takes.
@@ -69,7 +68,8 @@ impl Online {
         asking: impl AsyncFnOnce(&mut Client) -> Result<T, E>,
     ) -> Result<T, E> {
         actix::System::new().block_on(async {
-            let mut client = Client::connect(self.local, &self.identity).await.map_err(OnlineError::from)?;
+            let mut client =
+                Client::connect(self.local.clone(), &self.identity).await.map_err(OnlineError::from)?;
             let answer = asking(&mut client).await;
             client.close().await;
             answer

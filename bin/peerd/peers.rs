@@ -109,43 +109,56 @@ pub fn refuses(peer: &PeerView) -> bool {
 /// All peers as JSON, one object per line.
 pub fn json(peers: &[PeerView]) -> String {
     // Serialization cannot fail for these types, so no peer is left out.
-    let lines = peers.iter().filter_map(|peer| serde_json::to_string(&PeerJson::from(peer)).ok());
+    let lines =
+        ranked(peers).into_iter().filter_map(|peer| serde_json::to_string(&PeerJson::from(peer)).ok());
     lines.map(|line| line + "\n").collect()
 }
 
 /// What is printed if there are no peers.
 pub const NOBODY: &str = "No other machines found yet. Run `peerd start` on them too; across networks, use `peerd pair ADDRESS`.\n";
 
-/// All peers as text, one paragraph for each.
-pub fn text(peers: &[PeerView]) -> String {
+/// All peers as text, one paragraph for each. Of a crowd of strangers only some are shown, unless `all` is set.
+pub fn text(peers: &[PeerView], all: bool) -> String {
     if peers.is_empty() {
         return NOBODY.to_owned();
     }
-    peers.iter().map(paragraph).collect()
+    let (shown, rest) = if all { (ranked(peers), String::new()) } else { foremost(peers) };
+    shown.into_iter().map(paragraph).chain([rest]).collect()
 }
 
-/// Maximum number of machines in a table that are not trusted: anybody can announce any number of them.
+/// Maximum number of machines in a list that are not trusted: anybody can announce any number of them.
 const MOST_STRANGERS: usize = 20;
 
-/// All peers as a table, one line for each. Those that can be used come first, then other trusted ones.
-pub fn table(peers: &[PeerView]) -> String {
+/// Sorts peers: those that can be used come first, then other trusted ones, then strangers.
+fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
     let mut sorted: Vec<&PeerView> = peers.iter().collect();
-    sorted.sort_by_key(|peer| (peer.obstacle.is_some(), peer.chain.is_empty(), !peer.present));
-    let strangers = sorted.iter().filter(|peer| peer.chain.is_empty()).count();
-    let hidden = strangers.saturating_sub(MOST_STRANGERS);
-    sorted.truncate(sorted.len() - hidden);
-    let rows: Vec<[String; 4]> = sorted.into_iter().map(row).collect();
+    sorted.sort_by_key(|peer| (peer.chain.is_empty(), peer.obstacle.is_some(), !peer.present));
+    sorted
+}
+
+/// Returns the sorted peers without surplus strangers, and the line that counts those, if there are any.
+fn foremost(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
+    let mut shown = ranked(peers);
+    shown.truncate(shown.partition_point(|peer| !peer.chain.is_empty()) + MOST_STRANGERS);
+    let rest = match peers.len() - shown.len() {
+        0 => String::new(),
+        1 => "and 1 more that is not trusted (see `peerd peers --all`)\n".to_owned(),
+        hidden => format!("and {hidden} more that are not trusted (see `peerd peers --all`)\n"),
+    };
+    (shown, rest)
+}
+
+/// The peers as a table, one line for each.
+pub fn table(peers: &[PeerView]) -> String {
+    let (shown, rest) = foremost(peers);
+    let rows: Vec<[String; 4]> = shown.into_iter().map(row).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
     let widths = [width(0), width(1), width(2)];
     let line = |[name, address, jobs, state]: &[String; 4]| {
         let [first, second, third] = widths;
         format!("{name:first$}  {address:second$}  {jobs:>third$}  {state}\n")
     };
-    let mut text: String = rows.iter().map(line).collect();
-    if hidden > 0 {
-        text.push_str(&format!("and {hidden} more that are not trusted (see `peerd peers`)\n"));
-    }
-    text
+    rows.iter().map(line).chain([rest]).collect()
 }
 
 /// The name, the address, the jobs and the state of a peer.

@@ -1,4 +1,4 @@
-//! What `peerd status` and `peerd peers` print of daemons, whole.
+//! What `peerd status` and `peerd peers --all` print of daemons, whole.
 
 use std::time::{Duration, SystemTime};
 
@@ -145,7 +145,7 @@ fn strangers_do_not_hide_trusted_peers() {
     let table = peers::table(&crowd);
     let lines: Vec<&str> = table.lines().collect();
     assert!(lines[0].starts_with("beta"), "{table}");
-    assert_eq!((lines.len(), lines[21]), (22, "and 30 more that are not trusted (see `peerd peers`)"));
+    assert_eq!((lines.len(), lines[21]), (22, "and 30 more that are not trusted (see `peerd peers --all`)"));
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn status_for_programs() {
 
 #[test]
 fn peers_for_people() {
-    assert_snapshot!(peers::text(&known()));
+    assert_snapshot!(peers::text(&known(), false));
 }
 
 #[test]

@@ -157,7 +157,7 @@ pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: b
         line("warning", warning);
     }
     let usable = peers.iter().filter(|peer| peer.obstacle.is_none()).count();
-    let list = if verbose { peers::text(peers) } else { peers::table(peers) };
+    let list = if verbose { peers::text(peers, false) } else { peers::table(peers) };
     text.push_str(&match peers.len() {
         0 => format!("\n{}", peers::NOBODY),
         known => format!("\n{usable} of {known} peers ready\n\n{list}"),
@@ -172,7 +172,7 @@ pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: b
 fn open_ports(overview: &Overview) -> String {
     let number = |port: &PortView| Some(port.address.rsplit_once(':')?.1.to_owned());
     let tcp: Vec<String> =
-        overview.ports.iter().filter(|port| port.name != "Local").filter_map(number).collect();
+        overview.ports.iter().filter(|port| !port.name.starts_with("Local")).filter_map(number).collect();
     let udp = overview.discovery.map_or(String::new(), |heard| format!(", UDP {}", heard.shared_port));
     format!("TCP {}{udp} (must be reachable from other machines)", tcp.join(" and "))
 }

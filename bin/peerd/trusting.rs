@@ -12,7 +12,7 @@ use flotilla_messages::fingerprint::{FEWEST_DIGITS, FEWEST_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::Consequence;
 
 use crate::peerd::changed::Changed;
-use crate::peerd::cli::StatusArgs;
+use crate::peerd::cli::{PeersArgs, StatusArgs};
 use crate::peerd::error::CommandError;
 use crate::peerd::offline::Offline;
 use crate::peerd::online::Online;
@@ -82,12 +82,12 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
 }
 
 /// Shows what is known of other machines.
-pub fn show_peers(home: &Home, json: bool) -> Result<(), CommandError> {
+pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
     let known = match Online::of(home)? {
         Some(daemon) => daemon.peers()?,
         None => Offline::open(home, policy(home)?)?.peers(),
     };
-    print(&if json { peers::json(&known) } else { peers::text(&known) })
+    print(&if args.json { peers::json(&known) } else { peers::text(&known, args.all) })
 }
 
 /// Shows the daemon and its peers, once or until Ctrl-C.

@@ -1,15 +1,13 @@
 //! Finds the peers that can run tests of this run, or the reason why none can.
 
 use std::cmp::Reverse;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_actors::content::engine::survey;
 use flotilla_actors::content::inputs::{Placed, Selection};
-use flotilla_actors::daemon::Settings as Defaults;
-use flotilla_actors::kit::unix_seconds;
+use flotilla_actors::kit::{Endpoint, unix_seconds};
 use flotilla_actors::net::link::Timing;
 use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession};
 use flotilla_actors::run::history::DurationEstimates;
@@ -228,11 +226,11 @@ impl Network {
     ) -> Result<Vec<PeerView>, DaemonUnavailable> {
         let other = |reason: String| DaemonUnavailable { not_running: false, reason };
         let address = match home.ports() {
-            Ok(ports) => ports.map_or(Defaults::default().local, |ports| ports.local),
+            Ok(ports) => home.local_port(ports),
             Err(error) => return Err(other(error.to_string())),
         };
         let asking = async {
-            let mut client = Client::connect(address, identity).await?;
+            let mut client = Client::connect(address.clone(), identity).await?;
             let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
             if let Err(error) = client.ask(Question::ClaimSlots { slots }).await {
                 log::info!("no job slots claimed: {error}");
@@ -251,7 +249,7 @@ impl Network {
             }
             Ok(Err(error @ ConnectError::OtherIdentity { .. })) => Err(other(other_identity(home, &error))),
             Ok(Err(error)) => Err(other(error.to_string())),
-            Err(_) => Err(other(no_answer(address))),
+            Err(_) => Err(other(no_answer(&address))),
         }
     }
 }
@@ -395,7 +393,7 @@ fn other_identity(home: &Home, error: &ConnectError) -> String {
     format!("{error} (this home is {})", home.path().display())
 }
 
-fn no_answer(address: SocketAddr) -> String {
+fn no_answer(address: &Endpoint) -> String {
     format!("the peerd at {address} did not answer within {} ms", DAEMON_TIMEOUT.as_millis())
 }
 

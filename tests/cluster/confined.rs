@@ -174,7 +174,7 @@ async fn a_test_cannot_reach_the_local_port() {
         return skipped("bash");
     }
     let cluster = three().await;
-    let port = cluster.daemon(0).addresses().local.port();
+    let port = cluster.daemon(0).addresses().local.unwrap().port();
     assert!(std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(), "it is there");
     let script = format!("cannot /bin/bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}'");
     all_pass(&cluster, &[("connect", script)]).await;

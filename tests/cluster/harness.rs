@@ -179,7 +179,7 @@ impl Cluster {
 
     /// Connects to a peer's Local port, as the `peerd` command does.
     pub async fn client(&self, number: usize) -> Client {
-        let address = self.daemon(number).addresses().local;
+        let address = self.peers[number].home().local_port(None);
         Client::connect(address, &self.peers[number].identity()).await.unwrap()
     }
 }
@@ -252,7 +252,7 @@ pub fn settings(network: Network, route: Route) -> Settings {
     let second = Duration::from_secs(1);
     let timing = Timing { heartbeat: second / 4, suspected: second, lost: 3 * second, ..Timing::default() };
     Settings {
-        local: anywhere,
+        local: Some(anywhere),
         work: anywhere,
         status: anywhere,
         jobs: 2,
@@ -294,6 +294,7 @@ impl Peer {
         let file = |entry: std::fs::DirEntry| match std::fs::read(entry.path()) {
             Ok(content) => Some((entry.file_name().to_string_lossy().into_owned(), content)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+            Err(_) if entry.path() == self.home().socket() => None,
             Err(error) => panic!("{}: {error}", entry.path().display()),
         };
         entries.filter_map(|entry| file(entry.unwrap())).collect()

@@ -26,7 +26,7 @@ async fn another_identity_is_refused_and_nothing_is_written() {
         }
         assert!(polls.next().await, "not both statements are kept");
     };
-    let local = cluster.daemon(0).addresses().local;
+    let local = cluster.daemon(0).addresses().local.unwrap();
     let refused = Client::connect(local, &cluster.peers[1].identity()).await.err().unwrap();
     assert!(matches!(refused, ConnectError::OtherIdentity { .. }), "{refused}");
     // A client that accepts any key and is trusted as a peer.
@@ -37,7 +37,7 @@ async fn another_identity_is_refused_and_nothing_is_written() {
     assert!(end.contains("the peer does not trust our key"), "{end}");
     assert_eq!(cluster.peers[0].files("trusted"), before);
     let overview = cluster.client(0).await.overview().await.unwrap();
-    assert!(overview.ports[0].name == "Local" && overview.ports[0].refused >= 1);
+    assert!(overview.ports[3].name == "Local TCP" && overview.ports[3].refused >= 1);
     cluster.end().await;
     let nobody = Client::connect(local, &friend).await.err().unwrap();
     assert!(matches!(nobody, ConnectError::Nobody { .. }), "{nobody}");
@@ -60,8 +60,10 @@ async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
     assert_eq!((overview.fingerprint, overview.jobs), (cluster.peers[0].fingerprint, 2));
     assert_eq!((overview.trusted, overview.pid), (u32::try_from(keys.len()).unwrap(), std::process::id()));
     let ports: Vec<_> = overview.ports.iter().map(|port| (&*port.name, port.address.clone())).collect();
-    let expected = [("Local", addresses.local), ("Work", addresses.work), ("Status", addresses.status)];
-    assert_eq!(ports, expected.map(|(name, address)| (name, address.to_string())));
+    let expected =
+        [("Work", addresses.work), ("Status", addresses.status), ("Local TCP", addresses.local.unwrap())];
+    assert_eq!(ports[0], ("Local", cluster.peers[0].home().socket().display().to_string()));
+    assert_eq!(ports[1..], expected.map(|(name, address)| (name, address.to_string())));
     assert_eq!(overview.discovery.unwrap().port, addresses.discovery.unwrap());
     assert!(overview.statement.is_some(), "{overview:#?}");
     // How far the tests of others are confined depends on the kernel. If it confines them fully, there is no warning.

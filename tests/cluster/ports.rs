@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::harness::{Cluster, PATIENCE, Polls};
 
-/// Number of connections that do not complete their handshake, more than one address may have.
+/// Number of connections that do not complete their handshake.
 const HALF_OPEN: usize = 100;
 
 /// Sends these bytes and waits until the other side has closed.
@@ -46,7 +46,7 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     }
     let before = files();
     let at = cluster.daemon(0).addresses();
-    let ports = [at.local, at.work, at.status];
+    let ports = [at.local.unwrap(), at.work, at.status];
     let mut with_openssl = true;
     for port in ports {
         throw(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
@@ -69,21 +69,18 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
             silent.push(stream);
         }
     }
-    // Excess connections are dropped at once. Links that are up are not affected.
+    // Links that are up are not affected.
     assert!(cluster.view(0, 1).await.unwrap().obstacle.is_none());
     drop(silent);
-    let mut polls = Polls::new();
-    let overview = loop {
-        // While the silent connections still count, one more from this address may exceed the limit.
-        match flotilla_actors::run::daemon_client::Client::connect(at.local, &cluster.peers[0].identity())
-            .await
-        {
-            Ok(mut client) => break client.overview().await.unwrap(),
-            Err(error) => assert!(polls.next().await, "{error}"),
+    let (mut polls, mut client) = (Polls::new(), cluster.client(0).await);
+    let tcp = loop {
+        let tcp = client.overview().await.unwrap().ports.split_off(1);
+        if tcp.iter().all(|port| port.refused >= 3 + HALF_OPEN as u64) {
+            break tcp;
         }
+        assert!(polls.next().await, "{tcp:#?}");
     };
-    for port in &overview.ports {
-        assert!(port.refused >= 3, "{port:#?}");
+    for port in &tcp {
         assert!(port.refusals.len() <= 32, "{port:#?}");
         assert!(port.refusals.iter().any(|refusal| refusal.reason.contains("TLS")), "{port:#?}");
     }

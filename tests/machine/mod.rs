@@ -16,10 +16,8 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 pub const PEERD: &str = env!("CARGO_BIN_EXE_peerd");
 
 /// Settings of a daemon that meets no others.
-const ALONE: [&str; 9] = [
+const ALONE: [&str; 7] = [
     "--allow-root",
-    "--set",
-    "local.address=127.0.0.1:0",
     "--set",
     "work.address=127.0.0.1:0",
     "--set",

@@ -21,6 +21,7 @@
 //! | [`work`] | the Work port: runners of peers |
 //! | `settings` | the settings of a daemon |
 //! | `start` | [`Daemon`]: from a home directory to open ports, and back |
+//! | `descriptors` | how many connections each port can afford |
 //! | `load` | the load of the system |
 //! | `event` | the events that end a daemon |
 //!
@@ -28,6 +29,7 @@
 //!
 //! Invariants: when an actor dies, the daemon ends; only keys that are trusted at the moment can have tests run.
 
+mod descriptors;
 mod event;
 mod load;
 pub mod local;

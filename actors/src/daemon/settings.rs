@@ -1,11 +1,10 @@
 //! The settings of a daemon.
 
 use std::fmt;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
-use flotilla_messages::port::local::LOCAL_PORT;
 use flotilla_messages::port::status::STATUS_PORT;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::{SUPPORTED_VERSIONS, Versions};
@@ -18,9 +17,9 @@ use crate::trust::Policy;
 /// The settings of a daemon. For port 0, the system chooses a port.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The address of the Local port, for this host's own runners. Should be a loopback address, since other hosts get
-    /// no answer anyway.
-    pub local: SocketAddr,
+    /// A TCP address for the Local port, in addition to its unix socket in the home. Should be a loopback address, since
+    /// other hosts get no answer anyway.
+    pub local: Option<SocketAddr>,
     /// The address of the Work port, for runners of peers.
     pub work: SocketAddr,
     /// The address of the Status port, over which daemons exchange trust statements.
@@ -31,7 +30,7 @@ pub struct Settings {
     pub discovery: Option<UdpSettings>,
     /// The policy for chains of trust.
     pub trust: Policy,
-    /// The limits on the links of each port.
+    /// The limits on the links of Work and of Status, as far as the limit of open files allows.
     pub quotas: Quotas,
     /// The timeouts of links between daemons.
     pub timing: Timing,
@@ -85,14 +84,14 @@ impl Default for UdpSettings {
 }
 
 impl Default for Settings {
-    /// Returns the defaults: Local 127.0.0.1:9991, Work 9992 and Status 9994 on all addresses, UDP 9993; as many jobs
+    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP 9993; as many jobs
     /// as the machine can run in parallel. Between daemons, heartbeats are sent every 3 s; a peer is suspected after 7
     /// s and lost after 12 s.
     fn default() -> Self {
         let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
         let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
-            local: (Ipv4Addr::LOCALHOST, LOCAL_PORT).into(),
+            local: None,
             work: any(WORK_PORT),
             status: any(STATUS_PORT),
             jobs: u16::try_from(jobs).unwrap_or(u16::MAX),

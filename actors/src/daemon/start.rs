@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
@@ -11,6 +12,7 @@ use flotilla_messages::wire::{Hello, Limits};
 use flotilla_messages::{Extent, Fingerprint, MachineName};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
+use super::descriptors::PortQuotas;
 use super::event::DaemonEvent;
 use super::load::average;
 use super::settings::{Settings, UdpSettings};
@@ -20,12 +22,12 @@ use crate::daemon::registry::{PeerRegistry, SetDiscovery, ThisMachine};
 use crate::daemon::status::{self, StatusDialler, StatusHandler};
 use crate::daemon::work::{self, StorePaths, WorkHandler, WorkSettings};
 use crate::execution::confine::{Confinement, guest_user};
-use crate::kit::{DeathWatch, unix_seconds};
+use crate::kit::{DeathWatch, Endpoint, unix_seconds};
 use crate::net::discovery::{
     Announced, Discovery, DiscoveryError, DiscoverySetup, GetCensus, Notice, OwnState, StopDiscovery,
 };
 use crate::net::link::{
-    self, Admission, LinkNews, Listening, Open, Quotas, Tls, TlsError, WireMessage, listen,
+    self, Admission, LinkNews, LinkRecords, Listening, Open, Quotas, Tls, TlsError, WireMessage, listen,
 };
 use crate::trust::identity::{Home, HomeError};
 use crate::trust::{self, Decision, Ledger, TrustOrder, TrustStore, TrustedKeys};
@@ -60,6 +62,14 @@ pub enum StartError {
         /// The error of the system.
         source: io::Error,
     },
+    /// The Local port's socket cannot be created, and no TCP address was requested.
+    #[error("cannot listen on {} (Local port): {source}; to use TCP instead, set local.address", path.display())]
+    Socket {
+        /// The socket's path.
+        path: PathBuf,
+        /// The error of the system.
+        source: io::Error,
+    },
     /// Discovery cannot start.
     #[error(transparent)]
     Discovery(#[from] DiscoveryError),
@@ -68,8 +78,8 @@ pub enum StartError {
 /// The addresses that a daemon listens on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// The Local port.
-    pub local: SocketAddr,
+    /// The Local port's TCP address, if one was requested.
+    pub local: Option<SocketAddr>,
     /// The Work port.
     pub work: SocketAddr,
     /// The Status port.
@@ -113,8 +123,7 @@ impl Daemon {
         // The contexts come first, because these actors need one another's addresses.
         let actors = Contexts::default();
         let open = Open::default();
-        let ports =
-            ListenerPorts { settings: &settings, open: &open, extent }.open_all(&tls, &actors).await?;
+        let ports = ListenerPorts::new(&settings, &open, extent).open_all(home, &tls, &actors).await?;
         let mut addresses = ports.addresses();
         let Contexts { registry, status, local, work, pairing } = actors;
 
@@ -174,13 +183,8 @@ impl Daemon {
             average,
         };
         let load = status.clone().recipient();
-        let local = local.run(LocalHandler::new(
-            ports.local.listening,
-            info,
-            dependencies,
-            load,
-            watch("LocalHandler"),
-        ));
+        let local =
+            local.run(LocalHandler::new(ports.local, info, dependencies, load, watch("LocalHandler")));
         if let Some(discovery) = &discovery {
             registry.do_send(SetDiscovery(discovery.clone()));
             addresses.discovery = discovery.send(GetCensus).await.ok().map(|census| census.unicast_port);
@@ -397,28 +401,41 @@ struct OpenPort {
 struct OpenPorts {
     status: OpenPort,
     work: OpenPort,
-    local: OpenPort,
+    local: Vec<Listening>,
 }
 
 impl OpenPorts {
     fn addresses(&self) -> Addresses {
         let Self { status, work, local } = self;
         let discovery = None;
-        Addresses { local: local.address, work: work.address, status: status.address, discovery }
+        let tcp = local.iter().find(|listening| matches!(listening.endpoint(), Endpoint::Tcp(_)));
+        Addresses {
+            local: tcp.map(Listening::address),
+            work: work.address,
+            status: status.address,
+            discovery,
+        }
     }
 }
 
-/// The settings and the connection counter that all listeners share.
+/// What all listeners share.
 struct ListenerPorts<'a> {
     settings: &'a Settings,
     open: &'a Open,
+    records: LinkRecords,
+    quotas: PortQuotas,
     /// How well tests are confined; only clients learn that.
     extent: Option<Extent>,
 }
 
-impl ListenerPorts<'_> {
-    async fn open_all(&self, tls: &PortTls, actors: &Contexts) -> Result<OpenPorts, StartError> {
-        let Settings { status, work, local, .. } = *self.settings;
+impl<'a> ListenerPorts<'a> {
+    fn new(settings: &'a Settings, open: &'a Open, extent: Option<Extent>) -> Self {
+        let quotas = PortQuotas::afford(settings.quotas, settings.jobs);
+        Self { settings, open, records: LinkRecords::default(), quotas, extent }
+    }
+
+    async fn open_all(&self, home: &Home, tls: &PortTls, actors: &Contexts) -> Result<OpenPorts, StartError> {
+        let Settings { status, work, .. } = *self.settings;
         let status_settings = self.settings(STATUS_LIMITS);
         let common = self.settings(Limits::ESTABLISHED);
         let work_settings = Rc::new(link::Settings {
@@ -427,27 +444,52 @@ impl ListenerPorts<'_> {
             outgoing: WORK_OUTGOING,
             ..(*common).clone()
         });
-        let local_settings = Rc::new(link::Settings {
+        let quotas = self.quotas.network;
+        let owner = actors.status.address().recipient();
+        let status = self.open("Status", status, &tls.peers, status_settings, quotas, owner).await?;
+        let owner = actors.work.address().recipient();
+        let work = self.open("Work", work, &tls.workers, work_settings, quotas, owner).await?;
+        let local = self.open_local(home.socket(), &tls.oneself, actors.local.address()).await?;
+        Ok(OpenPorts { status, work, local })
+    }
+
+    /// Opens the socket, and TCP if requested. Each has its own places, because any user can take those of TCP.
+    async fn open_local(
+        &self,
+        path: PathBuf,
+        tls: &Tls,
+        handler: Addr<LocalHandler>,
+    ) -> Result<Vec<Listening>, StartError> {
+        let settings = Rc::new(link::Settings {
             timing: link::Timing::default(),
             // At info level, each `peerd peers` would add lines that nobody needs.
             level: log::Level::Debug,
             ..(*self.settings(LOCAL_LIMITS)).clone()
         });
-        let owner = actors.status.address().recipient();
-        let status = self.open("Status", status, &tls.peers, status_settings, owner).await?;
-        let owner = actors.work.address().recipient();
-        let work = self.open("Work", work, &tls.workers, work_settings, owner).await?;
-        let owner = actors.local.address().recipient();
-        let local = self.open("Local", local, &tls.oneself, local_settings, owner).await?;
-        Ok(OpenPorts { status, work, local })
+        let (quotas, owner) = (self.quotas.local, handler.recipient());
+        let socket = Endpoint::Unix(path.clone());
+        let mut listeners = Vec::new();
+        match listen(socket, tls.clone(), Rc::clone(&settings), quotas, owner.clone()).await {
+            Ok(listening) => {
+                log::info!(target: "daemon", "Local port: {}", path.display());
+                listeners.push(listening);
+            }
+            Err(source) if self.settings.local.is_none() => return Err(StartError::Socket { path, source }),
+            // Some file systems cannot hold sockets.
+            Err(error) => log::info!(target: "daemon", "cannot listen on {}: {error}", path.display()),
+        }
+        if let Some(address) = self.settings.local {
+            listeners.push(self.open("Local", address, tls, settings, quotas, owner).await?.listening);
+        }
+        Ok(listeners)
     }
 
     fn settings(&self, limits: Limits) -> Rc<link::Settings> {
         let Settings { versions, timing, jobs, .. } = *self.settings;
         let name = self.settings.name.clone();
         let hello = Hello { versions, name, ..Hello::of_this_build(jobs.into()) };
-        let open = self.open.clone();
-        Rc::new(link::Settings { timing, limits, open, ..link::Settings::new(hello) })
+        let (open, records) = (self.open.clone(), self.records.clone());
+        Rc::new(link::Settings { timing, limits, open, records, ..link::Settings::new(hello) })
     }
 
     async fn open<M: WireMessage>(
@@ -456,16 +498,16 @@ impl ListenerPorts<'_> {
         address: SocketAddr,
         tls: &Tls,
         settings: Rc<link::Settings>,
+        quotas: Quotas,
         owner: Recipient<LinkNews<M>>,
     ) -> Result<OpenPort, StartError> {
-        let quotas = self.settings.quotas;
-        let at = async |address, quotas: Quotas| {
+        let at = async |address: SocketAddr| {
             listen(address, tls.clone(), Rc::clone(&settings), quotas, owner.clone()).await
         };
-        let listening = match at(address, quotas).await {
+        let listening = match at(address).await {
             // On a machine without IPv6, all addresses are IPv4 addresses.
             Err(error) if has_no_ipv6(&error) && address.ip().is_unspecified() && address.is_ipv6() => {
-                at((Ipv4Addr::UNSPECIFIED, address.port()).into(), quotas).await
+                at((Ipv4Addr::UNSPECIFIED, address.port()).into()).await
             }
             listening => listening,
         };

@@ -30,7 +30,13 @@ fn home() -> (TempDir, Home) {
 
 fn alone() -> Settings {
     let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    Settings { local: anywhere, work: anywhere, status: anywhere, discovery: None, ..Settings::default() }
+    Settings {
+        local: Some(anywhere),
+        work: anywhere,
+        status: anywhere,
+        discovery: None,
+        ..Settings::default()
+    }
 }
 
 #[actix_rt::test]
@@ -77,8 +83,8 @@ async fn a_stopped_daemon_has_closed_its_ports_and_can_be_started_on_them_again(
     for _ in 0..3 {
         let daemon = Daemon::start(&home, settings.clone()).await.unwrap();
         let addresses = daemon.addresses();
-        let ports = [addresses.local, addresses.work, addresses.status];
-        (settings.local, settings.work, settings.status) = (ports[0], ports[1], ports[2]);
+        let ports = [addresses.local.unwrap(), addresses.work, addresses.status];
+        (settings.local, settings.work, settings.status) = (Some(ports[0]), ports[1], ports[2]);
         for port in ports {
             TcpStream::connect(port).await.unwrap();
         }

@@ -6,6 +6,7 @@
 //! | `clock` | the clocks: time of day, of files, of the reactor |
 //! | `death_watch` | [`DeathWatch`]: detects the death of an actor |
 //! | `owner` | whether a file belongs to another user |
+//! | `endpoint` | [`Endpoint`]: a TCP address or a unix socket |
 //! | `rate_limit` | limits how often something may happen |
 //! | `runtime` | whether the runtime of an arbiter still exists |
 //! | `shell` | what actors around pure cores have in common: a timer, effects |
@@ -15,6 +16,7 @@
 mod address;
 mod clock;
 mod death_watch;
+mod endpoint;
 mod owner;
 pub(crate) mod rate_limit;
 pub(crate) mod runtime;
@@ -25,4 +27,5 @@ pub use address::{host_name, host_text};
 pub use clock::unix_seconds;
 pub(crate) use clock::{reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
+pub use endpoint::Endpoint;
 pub use owner::other_owner;

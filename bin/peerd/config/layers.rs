@@ -158,7 +158,7 @@ mod tests {
         ];
         let settings = loaded("", &[], &options).unwrap().settings;
         assert!(!settings.discovery.enabled);
-        assert_eq!(settings.local.address.port(), 0);
+        assert_eq!(settings.local.address.unwrap().port(), 0);
         assert_eq!(settings.work.address, "[::]:0".parse().unwrap());
         assert_eq!(settings.discovery.peers.len(), 2);
         assert_eq!(settings.discovery.interfaces, ["eth0"]);

@@ -50,13 +50,13 @@ pub struct Settings {
 
 options! {
     /// Section `local`.
-    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Local {
-        /// Address for runners and the peerd command of this host; must be loopback. Port 0, here and below, means any free one.
+        /// A loopback address for runners and the peerd command of this host, in addition to the socket in the home directory [default: none]. Port 0, here and below, means any free one.
         [network] #[serde(deserialize_with = "loopback")]
-        pub address: SocketAddr,
+        pub address: Option<SocketAddr>,
     }
 }
 
@@ -152,6 +152,8 @@ options! {
     pub struct Log {
         /// The log file, relative to the home directory.
         [path] pub file: PathBuf,
+        /// Size in MiB at which the log file is renamed to FILE.1, replacing the previous one.
+        [harmless] pub limit: NonZeroU32,
         /// Log level: off, error, warn, info, debug or trace.
         [harmless] pub level: Level,
         /// Log levels for individual parts of the daemon and for libraries, by name.
@@ -230,12 +232,6 @@ pub enum Level {
 #[serde(transparent)]
 pub struct HostPort(String);
 
-impl Default for Local {
-    fn default() -> Self {
-        Self { address: SocketAddr::from((Ipv4Addr::LOCALHOST, 9991)) }
-    }
-}
-
 impl Default for Work {
     fn default() -> Self {
         Self {
@@ -296,7 +292,12 @@ impl Default for Trust {
 
 impl Default for Log {
     fn default() -> Self {
-        Self { file: PathBuf::from("log/peerd.log"), level: Level::Info, levels: BTreeMap::new() }
+        Self {
+            file: PathBuf::from("log/peerd.log"),
+            limit: NonZeroU32::MIN.saturating_add(63),
+            level: Level::Info,
+            levels: BTreeMap::new(),
+        }
     }
 }
 
@@ -361,10 +362,10 @@ impl<'de> Deserialize<'de> for HostPort {
     }
 }
 
-fn loopback<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error> {
+fn loopback<'de, D: Deserializer<'de>>(from: D) -> Result<Option<SocketAddr>, D::Error> {
     let address = SocketAddr::deserialize(from)?;
     if address.ip().is_loopback() {
-        Ok(address)
+        Ok(Some(address))
     } else {
         Err(D::Error::custom(format!(
             "{} is not a loopback address; this port is only for this host",
@@ -412,6 +413,7 @@ mod tests {
 
     /// With the keys that have no fixed default, as in the example file.
     fn complete(mut settings: Settings) -> Settings {
+        settings.local.address = Some((Ipv4Addr::LOCALHOST, 9991).into());
         settings.work.jobs = NonZeroU16::new(8);
         let limits = settings.work.limits();
         settings.work.max_memory = NonZeroU32::new(12288);

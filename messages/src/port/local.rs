@@ -9,9 +9,6 @@ use super::status::Load;
 use crate::Fingerprint;
 use crate::pairing::PairingCode;
 
-/// The port's number, unless it is configured.
-pub const LOCAL_PORT: u16 = 9991;
-
 /// The maximum number of peers on one page.
 pub const PEERS_A_PAGE: usize = 64;
 /// The maximum number of durations in one message.

@@ -71,7 +71,7 @@ pub struct StopLocal {
     pub reason: String,
 }
 
-/// The actor that answers clients with this host's own identity. Its listener admits no other key.
+/// The actor that answers clients with this host's own identity. Its listeners admit no other key.
 pub struct LocalHandler {
     info: DaemonInfo,
     dependencies: LocalDependencies,
@@ -81,8 +81,8 @@ pub struct LocalHandler {
     /// Stores the durations, so that they survive restarts.
     store: Option<DurationStore>,
     links: BTreeMap<LinkId, LocalClient>,
-    /// `None` once the actor is stopping.
-    listening: Option<Listening>,
+    /// The unix socket, then TCP if that was requested. Empty once the actor is stopping.
+    listening: Vec<Listening>,
     watch: DeathWatch<DaemonEvent>,
 }
 
@@ -105,9 +105,9 @@ enum Gathered {
 const LOAD_INTERVAL: std::time::Duration = std::time::Duration::from_secs(10);
 
 impl LocalHandler {
-    /// Creates the actor of this listener.
+    /// Creates the actor of these listeners.
     pub fn new(
-        listening: Listening,
+        listening: Vec<Listening>,
         info: DaemonInfo,
         dependencies: LocalDependencies,
         load: Recipient<OwnLoad>,
@@ -122,7 +122,7 @@ impl LocalHandler {
             durations: Durations::default(),
             store: None,
             links: BTreeMap::new(),
-            listening: Some(listening),
+            listening,
             watch,
         }
     }
@@ -309,8 +309,9 @@ impl LocalHandler {
         [work, status]: [Option<ListenerState>; 2],
         waiting: u16,
     ) -> Overview {
-        let local = self.listening.as_ref().map(ListenerState::from);
-        let ports = [("Local", local), ("Work", work), ("Status", status)];
+        let mut local = self.listening.iter().map(ListenerState::from);
+        let ports =
+            [("Local", local.next()), ("Work", work), ("Status", status), ("Local TCP", local.next())];
         let ports = ports.into_iter().filter_map(|(name, gate)| Some(port(name, &gate?))).collect();
         let mut warnings = self.info.warnings.clone();
         warnings.extend(shown.standings.unsaved_reason);
@@ -431,7 +432,7 @@ impl Handler<StopLocal> for LocalHandler {
     type Result = ();
 
     fn handle(&mut self, StopLocal { reason }: StopLocal, context: &mut Self::Context) {
-        self.listening = None;
+        self.listening.clear();
         for (link, client) in &self.links {
             self.dependencies.pairing.do_send(EndPairing(*link));
             client.link.do_send(Close { reason: reason.clone() });

@@ -293,10 +293,10 @@ impl Handler<GetPeers> for PeerRegistry {
 impl PeerRegistry {
     fn snapshot(&self, standings: Standings, census: Option<Census>) -> PeerSnapshot {
         let here = Viewpoint { now: reactor_now(), versions: self.core.versions(), own: self.own };
-        let mut keys: Vec<Fingerprint> = self.core.table().iter().map(|(key, _)| *key).collect();
-        keys.extend(standings.keys.iter().map(|standing| standing.key));
-        keys.sort();
-        keys.dedup();
+        let heard_keys = census.iter().flat_map(|census| &census.peers).map(|peer| peer.fingerprint);
+        let certain = heard_keys.chain(standings.keys.iter().map(|standing| standing.key)).collect();
+        let keys =
+            self.core.table().shown(certain, census.as_ref().map_or(usize::MAX, |census| census.capacity));
         let mut peers = Vec::with_capacity(keys.len());
         for key in keys {
             let standing = standings

@@ -1,6 +1,7 @@
 //! The reports about each peer, from discovery, links and runners.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -82,14 +83,31 @@ impl RegistryTable {
         let seen = self.seen.entry(key).or_default();
         change(seen);
         seen.changed = Some(now);
-        let absent = |seen: &PeerRecord| !seen.is_present();
-        if self.seen.values().filter(|seen| absent(seen)).count() > MOST_GONE {
-            let oldest =
-                self.seen.iter().filter(|(_, seen)| absent(seen)).min_by_key(|(_, seen)| seen.changed);
-            if let Some(oldest) = oldest.map(|(key, _)| *key) {
-                self.seen.remove(&oldest);
+        if !seen.is_present() {
+            self.forget_oldest_absent();
+        }
+    }
+
+    fn forget_oldest_absent(&mut self) {
+        let absent = self.seen.iter().filter(|(_, seen)| !seen.is_present());
+        let mut absent: Vec<_> = absent.map(|(key, seen)| (seen.changed, *key)).collect();
+        if let Some(excess) = absent.len().checked_sub(MOST_GONE) {
+            let (oldest, ..) = absent.select_nth_unstable(excess);
+            for (_, key) in oldest {
+                self.seen.remove(key);
             }
         }
+    }
+
+    /// Returns the keys to show, sorted: all that are `certain` or linked, and the most recently changed others as long
+    /// as there are no more than `capacity` in all.
+    pub fn shown(&self, mut certain: BTreeSet<Fingerprint>, capacity: usize) -> BTreeSet<Fingerprint> {
+        certain.extend(self.seen.iter().filter(|(_, seen)| seen.is_linked()).map(|(key, _)| *key));
+        let mut others: Vec<_> = self.seen.iter().filter(|(key, _)| !certain.contains(key)).collect();
+        others.sort_by_key(|(_, seen)| Reverse(seen.changed));
+        others.truncate(capacity.saturating_sub(certain.len()));
+        certain.extend(others.into_iter().map(|(key, _)| *key));
+        certain
     }
 
     /// Takes the complete list of present peers from discovery. Peers that are not in the list count as gone.
@@ -105,6 +123,7 @@ impl RegistryTable {
                 seen.peer = Some(peer);
             });
         }
+        self.forget_oldest_absent();
     }
 }
 
@@ -130,5 +149,7 @@ mod tests {
         assert_eq!(table.iter().count(), MOST_GONE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());
         assert!(table.get(&key(1)).is_none());
+        assert_eq!(table.shown([key(7)].into(), 3), [0, 7, 2999].map(key).into());
+        assert_eq!(table.shown([key(7)].into(), 1), [0, 7].map(key).into());
     }
 }

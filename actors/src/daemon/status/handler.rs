@@ -16,7 +16,7 @@ use flotilla_messages::wire::Hello;
 
 use super::core::{Core, Effect, Input};
 use crate::daemon::{DaemonEvent, Route};
-use crate::kit::DeathWatch;
+use crate::kit::{DeathWatch, Endpoint};
 use crate::net::link::{
     ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, Occupancy, RefusedConnection,
     SendMessage, Settings, Tls,
@@ -122,7 +122,7 @@ pub struct GetListenerState;
 #[derive(Clone, Debug)]
 pub struct ListenerState {
     /// The address that it listens on.
-    pub address: SocketAddr,
+    pub address: Endpoint,
     /// The numbers of current connections, and of those refused so far.
     pub occupancy: Occupancy,
     /// The latest refusals, oldest first.
@@ -131,7 +131,7 @@ pub struct ListenerState {
 
 impl From<&Listening> for ListenerState {
     fn from(listening: &Listening) -> Self {
-        let (address, occupancy) = (listening.address(), listening.occupancy());
+        let (address, occupancy) = (listening.endpoint().clone(), listening.occupancy());
         Self { address, occupancy, refusals: listening.refusals() }
     }
 }

@@ -122,6 +122,8 @@ pub struct GetCensus;
 pub struct Census {
     /// The peers, in order of fingerprint.
     pub peers: Vec<Peer>,
+    /// Maximum number of remembered peers.
+    pub capacity: usize,
     /// Counters of good datagrams that announced nothing new.
     pub counters: Counters,
     /// Counters of all datagrams.
@@ -148,6 +150,7 @@ pub enum DiscoveryError {
 /// The actor that finds peers and announces this host to them.
 pub struct Discovery {
     core: Core,
+    capacity: usize,
     /// The thread that owns the sockets; `None` once this host has left.
     udp_thread: Option<UdpThread>,
     /// Kept for [`Census`] after this host has left.
@@ -181,6 +184,7 @@ impl Discovery {
         let core = Core::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
         Ok(context.run(Self {
             core,
+            capacity,
             unicast_port: udp_thread.unicast_port,
             shared_port,
             udp_thread: Some(udp_thread),
@@ -349,6 +353,7 @@ impl Handler<GetCensus> for Discovery {
     fn handle(&mut self, _: GetCensus, _: &mut Self::Context) -> Self::Result {
         MessageResult(Census {
             peers: self.core.peers().collect(),
+            capacity: self.capacity,
             counters: self.core.counters(),
             heard: self.udp_thread.as_ref().map_or(self.heard, UdpThread::heard),
             unicast_port: self.unicast_port,

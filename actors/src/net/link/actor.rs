@@ -23,17 +23,17 @@ use super::gate::Slot;
 use super::open::Open;
 use super::outgoing::{Closing, Outgoing};
 use super::pump::pump;
+use super::records::LinkRecords;
 use super::tls::{Admission, Tls};
-use crate::kit::reactor_now;
-use crate::kit::runtime;
 use crate::kit::shell::{CoreActor, Timed, Timer};
+use crate::kit::{Endpoint, reactor_now, runtime};
 
 /// Identifies a link to its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LinkId {
     /// Dialled by this end; the number is chosen by the owner.
     Dialled(u64),
-    /// Accepted by this end; the listener numbers them from 1.
+    /// Accepted by this end; listeners that share [`LinkRecords`] number them together, from 1.
     Accepted(u64),
 }
 
@@ -50,6 +50,8 @@ pub struct Settings {
     pub outgoing: usize,
     /// Counts the open connections of these links.
     pub open: Open,
+    /// What is remembered of earlier links.
+    pub records: LinkRecords,
     /// The level at which the log records that a link is up or has ended.
     pub level: log::Level,
 }
@@ -63,6 +65,7 @@ impl Settings {
             limits: Limits::ESTABLISHED,
             outgoing: 16 << 20,
             open: Open::default(),
+            records: LinkRecords::default(),
             level: log::Level::Info,
         }
     }
@@ -97,7 +100,7 @@ pub enum LinkEvent<M: WireMessage> {
 pub struct Established<M: WireMessage> {
     /// The link's actor: takes [`SendMessage`], [`WaitForCapacity`], [`ChangeOwner`] and [`Close`].
     pub link: Addr<Link<M>>,
-    /// The other end's address.
+    /// The other end's address, see [`Endpoint::address`].
     pub address: SocketAddr,
     /// The public key whose possession the peer proved.
     pub key: VerifyingKey,
@@ -166,7 +169,7 @@ pub enum SendMessageError {
 /// The actor of one connection to one peer.
 pub struct Link<M: WireMessage> {
     id: LinkId,
-    address: SocketAddr,
+    address: Endpoint,
     settings: Rc<Settings>,
     admission: Admission,
     core: Core,
@@ -190,13 +193,14 @@ impl<M: WireMessage> Link<M> {
     /// notified of the link's end.
     pub fn dial(
         id: u64,
-        address: SocketAddr,
+        address: impl Into<Endpoint>,
         expected: Option<Fingerprint>,
         tls: &Tls,
         settings: Rc<Settings>,
         owner: Recipient<LinkNews<M>>,
     ) -> Addr<Self> {
-        let securing = dialled(address, expected, tls);
+        let address = address.into();
+        let securing = dialled(address.clone(), expected, tls);
         let id = LinkId::Dialled(id);
         Self::new(id, address, securing, tls.admission.clone(), settings, None, owner).start()
     }
@@ -205,7 +209,7 @@ impl<M: WireMessage> Link<M> {
     /// belongs to.
     pub(super) fn new(
         id: LinkId,
-        address: SocketAddr,
+        address: Endpoint,
         securing: Securing,
         admission: Admission,
         settings: Rc<Settings>,
@@ -242,9 +246,13 @@ impl<M: WireMessage> Link<M> {
         };
         let peer = Fingerprint::of(&key);
         self.secured = Some((key, peer, exporter));
-        let held = (self.slot.clone(), self.settings.open.enter());
+        let held = self.settings.open.enter();
         let pump = pump(stream, Rc::clone(&self.outgoing), context.address().recipient(), held);
-        actix_rt::spawn(pump);
+        match self.slot.clone() {
+            // A connection that is refused below stays half-open while it is being closed.
+            Some(slot) => actix_rt::spawn(async move { slot.until_evicted(pump).await.unwrap_or_default() }),
+            None => actix_rt::spawn(pump),
+        };
         let Some(allowance) = self.admission.allowance(peer) else {
             // The key was still trusted in the handshake, a moment ago.
             return self.refuse("key not trusted".into(), context);
@@ -267,8 +275,9 @@ impl<M: WireMessage> Link<M> {
     fn up(&mut self, hello: Hello, version: u16, allowance: Allowance, context: &mut Context<Self>) {
         let Some((key, peer, exporter)) = self.secured else { return };
         self.codec.set_limits(self.settings.limits);
-        if let Some(slot) = &self.slot {
-            slot.greeted();
+        let address = self.address.address();
+        if allowance == Allowance::Full {
+            self.settings.records.linked(peer, address.ip());
         }
         log::log!(
             self.level(),
@@ -279,7 +288,7 @@ impl<M: WireMessage> Link<M> {
             untrusted_text(&hello.software, NAME)
         );
         self.owner_knows = true;
-        let (link, address) = (context.address(), self.address);
+        let link = context.address();
         let up = Established { link, address, key, peer, hello, version, allowance, exporter };
         self.emit(LinkEvent::Up(Box::new(up)));
     }
@@ -299,7 +308,15 @@ impl<M: WireMessage> Link<M> {
             Some(_) if end == End::Checked => log::debug!("{} ended: {end}", self.shown()),
             Some(slot) if !self.owner_knows || (stranger && !end.in_order()) => {
                 let peer = self.secured.map(|(_, peer, _)| peer);
-                slot.gate().refused(reactor_now(), self.address, peer, end.clone());
+                slot.gate().refused(reactor_now(), self.address.clone(), peer, end.clone());
+            }
+            // Anybody can make dials fail, for example by repeating a trusted peer's datagrams from another address.
+            None if stranger && self.level() <= log::Level::Info => {
+                if let Some(left_out) =
+                    self.settings.records.dial_failed(reactor_now(), self.address.address().ip())
+                {
+                    log::log!(self.level(), "{} ended: {end}{left_out}", self.shown());
+                }
             }
             _ => log::log!(self.level(), "{} ended: {end}", self.shown()),
         }
@@ -425,7 +442,7 @@ impl<M: WireMessage> CoreActor for Link<M> {
             // The handler of `InboundFrame`, which holds the message, delivers it and waits.
             Effect::Deliver => {}
             Effect::Suspected => {
-                log::info!("{}: not responding", self.shown());
+                log::log!(self.level(), "{}: not responding", self.shown());
                 self.emit(LinkEvent::Suspected);
             }
             Effect::Recovered => self.emit(LinkEvent::Recovered),

@@ -2,20 +2,24 @@
 
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
+use std::rc::Rc;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::key_of_spki;
 use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::Acceptor;
 use rustls::{AlertDescription, CertificateError, Error};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 use super::end::End;
+use super::gate::Slot;
 use super::tls::Tls;
+use super::unix;
+use crate::kit::Endpoint;
 
 /// The label of a value that only the two ends of a connection can compute (RFC 8446, section 7.5).
 const EXPORTER: &[u8] = b"EXPORTER-flotilla-link";
@@ -39,15 +43,23 @@ pub struct Secured {
 /// A handshake in progress.
 pub type Securing = Pin<Box<dyn Future<Output = Result<Secured, End>>>>;
 
-/// Secures an accepted socket.
-pub fn accepted(socket: TcpStream, tls: &Tls) -> Securing {
-    let acceptor = TlsAcceptor::from(tls.server.clone());
+/// Secures an accepted socket, unless it loses its slot first.
+pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, slot: Rc<Slot>) -> Securing {
+    let config = tls.server.clone();
     Box::pin(async move {
-        prepare(&socket);
-        if matches!(socket.peek(&mut [0]).await, Ok(0)) {
-            return Err(End::Checked);
-        }
-        let stream = acceptor.accept(socket).await.map_err(|error| insecure(&error))?;
+        let handshake = async {
+            // Only to look at the first byte: larger reads bypass the buffer.
+            let mut socket = BufReader::with_capacity(1, socket);
+            if socket.fill_buf().await.map_err(|error| insecure(&error))?.is_empty() {
+                return Err(End::Checked);
+            }
+            let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
+                .await
+                .map_err(|error| insecure(&error))?;
+            slot.spoke();
+            begun.into_stream(config).await.map_err(|error| insecure(&error))
+        };
+        let stream = slot.until_evicted(handshake).await??;
         let (key, exporter) = {
             let tls = stream.get_ref().1;
             (peer(tls.peer_certificates())?, tls.export_keying_material([0; 32], EXPORTER, None))
@@ -61,13 +73,11 @@ pub fn accepted(socket: TcpStream, tls: &Tls) -> Securing {
 }
 
 /// Connects to an address and secures the stream. With `expected`, only this key is accepted.
-pub fn dialled(address: SocketAddr, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
+pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
     let connector = TlsConnector::from(tls.client.clone());
     Box::pin(async move {
-        let socket =
-            TcpStream::connect(address).await.map_err(|error| End::Unreachable(error.to_string()))?;
-        prepare(&socket);
-        let name = ServerName::IpAddress(address.ip().into());
+        let socket = connect(&to).await.map_err(|error| End::Unreachable(error.to_string()))?;
+        let name = ServerName::IpAddress(to.address().ip().into());
         let stream = connector.connect(name, socket).await.map_err(|error| insecure(&error))?;
         let (key, exporter) = {
             let tls = stream.get_ref().1;
@@ -87,11 +97,19 @@ pub fn dialled(address: SocketAddr, expected: Option<Fingerprint>, tls: &Tls) ->
     })
 }
 
+async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
+    Ok(match to {
+        Endpoint::Tcp(address) => prepared(TcpStream::connect(address).await?),
+        Endpoint::Unix(path) => Box::new(unix::connect(path).await?),
+    })
+}
+
 /// Sets TCP_NODELAY, so that small frames do not wait for one another. The link also works without it.
-fn prepare(socket: &TcpStream) {
+pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
     if let Err(error) = socket.set_nodelay(true) {
         log::debug!("cannot set TCP_NODELAY: {error}");
     }
+    Box::new(socket)
 }
 
 fn peer(shown: Option<&[CertificateDer<'_>]>) -> Result<VerifyingKey, End> {

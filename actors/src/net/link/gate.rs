@@ -2,28 +2,30 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use flotilla_messages::Fingerprint;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Notify;
 
 use super::core::Allowance;
 use super::end::End;
+use super::half_open::{Arrival, HalfOpen, network};
+use crate::kit::Endpoint;
 use crate::kit::rate_limit::StrangerLog;
 
 /// Maximum number of refusals that are remembered.
 const REMEMBERED: usize = 32;
 
+/// Why a half-open connection had to give way.
+const EVICTED: &str = "too many unfinished connections";
+
 /// Quotas of one listener.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quotas {
-    /// Maximum number of connections that have not sent Hello. Further ones wait in the system's queue.
+    /// Maximum number of connections that have not proved a key. Beyond it, each new one displaces an older one.
     pub half_open: usize,
-    /// Maximum number of half-open connections from one IPv4 address or one IPv6 network of 64 bits.
-    pub half_open_per_address: usize,
     /// Maximum number of links.
     pub links: usize,
     /// Maximum number of links of one key.
@@ -33,9 +35,9 @@ pub struct Quotas {
 }
 
 impl Default for Quotas {
-    /// 256 half-open connections, 64 of them from one address; 1024 links, 8 of them of one key, 32 of untrusted keys.
+    /// 256 half-open connections; 1024 links, 8 of them of one key, 32 of untrusted keys.
     fn default() -> Self {
-        Self { half_open: 256, half_open_per_address: 64, links: 1024, per_key: 8, strangers: 32 }
+        Self { half_open: 256, links: 1024, per_key: 8, strangers: 32 }
     }
 }
 
@@ -45,7 +47,7 @@ pub struct RefusedConnection {
     /// When the connection was refused, by the system's clock.
     pub time: SystemTime,
     /// The address that it came from.
-    pub address: SocketAddr,
+    pub address: Endpoint,
     /// The peer's key, if the handshake proved it.
     pub peer: Option<Fingerprint>,
     /// How the connection ended.
@@ -55,7 +57,7 @@ pub struct RefusedConnection {
 /// Numbers of connections at a listener.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Occupancy {
-    /// Connections that have not sent Hello.
+    /// Connections that have not proved a key.
     pub half_open: usize,
     /// Connections whose key is known.
     pub keyed: usize,
@@ -66,13 +68,13 @@ pub struct Occupancy {
 /// The admission control of one listener.
 pub struct Gate {
     quotas: Quotas,
-    half_open: Arc<Semaphore>,
     inside: RefCell<GateCounts>,
 }
 
 #[derive(Default)]
 struct GateCounts {
-    addresses: BTreeMap<IpAddr, usize>,
+    /// Each with the signal that evicts it.
+    half_open: HalfOpen<Rc<Notify>>,
     keys: BTreeMap<Fingerprint, usize>,
     keyed: usize,
     strangers: usize,
@@ -84,50 +86,36 @@ struct GateCounts {
 /// The place of one connection, released when dropped.
 pub struct Slot {
     gate: Rc<Gate>,
-    address: SocketAddr,
-    half_open: RefCell<Option<OwnedSemaphorePermit>>,
+    arrival: Arrival,
+    evicted: Rc<Notify>,
     key: RefCell<Option<(Fingerprint, Allowance)>>,
 }
 
 impl Gate {
     /// Creates a gate without connections.
     pub fn new(quotas: Quotas) -> Rc<Self> {
-        let half_open = Arc::new(Semaphore::new(quotas.half_open.min(Semaphore::MAX_PERMITS)));
-        Rc::new(Self { quotas, half_open, inside: RefCell::default() })
+        Rc::new(Self { quotas, inside: RefCell::default() })
     }
 
-    /// Waits until there is room for one more half-open connection. The next connection must not be accepted before
-    /// that.
-    pub async fn room(&self) -> Option<OwnedSemaphorePermit> {
-        // `None` only if the semaphore is closed, which never happens.
-        Arc::clone(&self.half_open).acquire_owned().await.ok()
-    }
-
-    /// Admits a connection to the handshake.
-    ///
-    /// # Errors
-    /// Too many half-open connections from the same address.
-    pub fn enter(self: &Rc<Self>, address: SocketAddr, permit: OwnedSemaphorePermit) -> Result<Slot, End> {
-        let mut inside = self.inside.borrow_mut();
-        let count = inside.addresses.entry(source(address)).or_default();
-        if *count >= self.quotas.half_open_per_address {
-            let reason = format!("too many unfinished connections from this address ({count})");
-            return Err(End::RefusedByUs { reason });
+    /// Admits a connection to the handshake, and evicts another one if all places are taken. Its address is `familiar`
+    /// if a trusted key was linked there lately.
+    pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> Slot {
+        let half_open = &mut self.inside.borrow_mut().half_open;
+        if half_open.count() >= self.quotas.half_open
+            && let Some(evicted) = half_open.evict()
+        {
+            evicted.notify_one();
         }
-        *count += 1;
-        Ok(Slot {
-            gate: Rc::clone(self),
-            address,
-            half_open: RefCell::new(Some(permit)),
-            key: RefCell::new(None),
-        })
+        let evicted = Rc::default();
+        half_open.insert(arrival, familiar, Rc::clone(&evicted));
+        Slot { gate: Rc::clone(self), arrival, evicted, key: RefCell::new(None) }
     }
 
     /// Records a refused connection, and logs it unless too many of them are logged already.
-    pub fn refused(&self, now: Instant, address: SocketAddr, peer: Option<Fingerprint>, end: End) {
+    pub fn refused(&self, now: Instant, address: Endpoint, peer: Option<Fingerprint>, end: End) {
         let mut inside = self.inside.borrow_mut();
         inside.refused += 1;
-        if let Some(left_out) = inside.log.pass(now, source(address)) {
+        if let Some(left_out) = inside.log.pass(now, source(&address)) {
             let key = peer.map(|peer| format!(" (key {peer})")).unwrap_or_default();
             log::warn!("refused a connection from {address}{key}: {end}{left_out}");
         }
@@ -145,7 +133,7 @@ impl Gate {
     /// Returns the current numbers of connections, and the number of refusals.
     pub fn occupancy(&self) -> Occupancy {
         let inside = self.inside.borrow();
-        let half_open = inside.addresses.values().sum();
+        let half_open = inside.half_open.count();
         Occupancy { half_open, keyed: inside.keyed, refused: inside.refused }
     }
 }
@@ -156,7 +144,7 @@ impl Slot {
         &self.gate
     }
 
-    /// Counts the connection as one of this key, which it has shown.
+    /// Counts the connection as one of this key, which it has shown. It is then no longer half-open.
     ///
     /// # Errors
     /// A quota is used up. The text is sent to the peer too.
@@ -179,6 +167,7 @@ impl Slot {
             }
             _ => {}
         }
+        inside.half_open.remove(self.arrival).ok_or(EVICTED)?;
         inside.keyed += 1;
         inside.strangers += usize::from(allowance == Allowance::OneMessage);
         *inside.keys.entry(key).or_default() += 1;
@@ -186,19 +175,29 @@ impl Slot {
         Ok(())
     }
 
-    /// Notes that the connection has sent Hello: it is no longer half-open.
-    pub fn greeted(&self) {
-        if self.half_open.borrow_mut().take().is_some() {
-            count_down(&mut self.gate.inside.borrow_mut().addresses, source(self.address));
+    /// Notes that the connection has sent the first message of a handshake.
+    pub fn spoke(&self) {
+        self.gate.inside.borrow_mut().half_open.spoke(self.arrival);
+    }
+
+    /// Runs `work`, which holds the connection, and drops it as soon as the connection must give way.
+    ///
+    /// # Errors
+    /// The connection was evicted.
+    pub async fn until_evicted<T>(&self, work: impl Future<Output = T>) -> Result<T, End> {
+        tokio::select! {
+            biased;
+            () = self.evicted.notified() => Err(End::RefusedByUs { reason: EVICTED.to_owned() }),
+            done = work => Ok(done),
         }
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.greeted();
+        let mut inside = self.gate.inside.borrow_mut();
+        inside.half_open.remove(self.arrival);
         if let Some((key, allowance)) = self.key.borrow_mut().take() {
-            let mut inside = self.gate.inside.borrow_mut();
             inside.keyed -= 1;
             inside.strangers -= usize::from(allowance == Allowance::OneMessage);
             count_down(&mut inside.keys, key);
@@ -216,48 +215,41 @@ fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
 }
 
 /// Returns what counts as one address: for IPv6 a network of 64 bits, because one user has 2^64 addresses.
-fn source(address: SocketAddr) -> IpAddr {
-    match address.ip().to_canonical() {
-        IpAddr::V4(ip) => ip.into(),
-        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(),
-    }
+fn source(from: &Endpoint) -> IpAddr {
+    let ip = from.address().ip();
+    if ip.is_ipv6() { network(ip) } else { ip }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn address(text: &str) -> SocketAddr {
-        text.parse().unwrap()
+    fn slots(gate: &Rc<Gate>) -> impl FnMut() -> Slot {
+        let mut number = 0;
+        move || {
+            number += 1;
+            gate.enter(Arrival { from: [10, 0, 0, 1].into(), number }, false)
+        }
     }
 
-    fn permit(gate: &Gate) -> OwnedSemaphorePermit {
-        Arc::clone(&gate.half_open).try_acquire_owned().unwrap()
-    }
-
-    #[test]
-    fn one_address_does_not_take_all_half_open_places() {
-        let gate = Gate::new(Quotas { half_open: 4, half_open_per_address: 2, ..Quotas::default() });
-        let from = address("10.0.0.1:1");
-        let first = gate.enter(from, permit(&gate)).ok().unwrap();
-        let _second = gate.enter(address("10.0.0.1:2"), permit(&gate)).ok().unwrap();
-        assert!(gate.enter(address("10.0.0.1:3"), permit(&gate)).is_err());
-        assert!(
-            gate.enter(address("[::ffff:10.0.0.1]:3"), permit(&gate)).is_err(),
-            "the same one in IPv6's clothes"
-        );
-        assert!(gate.enter(address("10.0.0.2:1"), permit(&gate)).is_ok());
-        first.greeted();
-        assert!(gate.enter(from, permit(&gate)).is_ok());
-        let v6 = [address("[fe80:1::1]:1"), address("[fe80:1::2]:1"), address("[fe80:2::2]:1")];
-        assert_eq!(source(v6[0]), source(v6[1]));
-        assert_ne!(source(v6[0]), source(v6[2]));
+    #[actix_rt::test]
+    async fn only_connections_without_an_admitted_key_are_evicted() {
+        let gate = Gate::new(Quotas { half_open: 1, strangers: 0, ..Quotas::default() });
+        let mut slot = slots(&gate);
+        let friend = slot();
+        assert_eq!(friend.admit_key(Fingerprint([1; 32]), Allowance::Full), Ok(()));
+        let refused = slot();
+        assert!(refused.admit_key(Fingerprint([2; 32]), Allowance::OneMessage).is_err());
+        let new = slot();
+        for (slot, stays) in [(friend, true), (refused, false), (new, true)] {
+            assert_eq!(slot.until_evicted(async {}).await.is_ok(), stays);
+        }
     }
 
     #[test]
     fn quotas_hold_per_key_and_for_strangers_and_in_all_and_places_come_back() {
         let gate = Gate::new(Quotas { links: 4, per_key: 2, strangers: 1, ..Quotas::default() });
-        let slot = || gate.enter(address("10.0.0.1:1"), permit(&gate)).ok().unwrap();
+        let mut slot = slots(&gate);
         let (friend, stranger) = (Fingerprint([1; 32]), Fingerprint([2; 32]));
         let (one, two, three, four) = (slot(), slot(), slot(), slot());
         assert_eq!(one.admit_key(friend, Allowance::Full), Ok(()));
@@ -273,17 +265,20 @@ mod tests {
         drop((two, three, four));
         assert_eq!(gate.occupancy(), Occupancy::default());
         let inside = gate.inside.borrow();
-        assert!(inside.keys.is_empty() && inside.addresses.is_empty() && inside.strangers == 0);
+        assert!(inside.keys.is_empty() && inside.strangers == 0);
     }
 
     #[test]
     fn refusals_are_remembered_up_to_a_number() {
         let gate = Gate::new(Quotas::default());
         for port in 0..100 {
-            gate.refused(Instant::now(), ([10, 0, 0, 1], port).into(), None, End::Crowded(1));
+            gate.refused(Instant::now(), Endpoint::Tcp(([10, 0, 0, 1], port).into()), None, End::Crowded(1));
         }
         let refusals = gate.refusals();
-        assert_eq!((refusals.len(), refusals[0].address.port(), refusals[31].address.port()), (32, 68, 99));
+        assert_eq!(
+            (refusals.len(), refusals[0].address.address().port(), refusals[31].address.address().port()),
+            (32, 68, 99)
+        );
         assert_eq!(gate.occupancy().refused, 100);
     }
 }

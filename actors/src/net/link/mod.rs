@@ -25,7 +25,10 @@
 //! | `connect` | turns an address or a socket into a secured stream |
 //! | `tls` | [`Tls`]: both ends of TLS for one identity and one [`Admission`] |
 //! | `gate` | quotas, and a record of refused connections |
+//! | `half_open` | which unfinished connection gives way to a new one |
 //! | `listen` | the accept loop |
+//! | `unix` | unix sockets of one user |
+//! | `records` | [`LinkRecords`]: what is remembered beyond a single link |
 //! | `open` | [`Open`]: a counter of open connections |
 
 mod actor;
@@ -36,13 +39,16 @@ mod core_tests;
 mod end;
 mod frame;
 mod gate;
+mod half_open;
 mod listen;
 mod open;
 mod outgoing;
 mod pump;
+mod records;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod unix;
 
 pub use actor::{
     AllowMessages, ChangeOwner, Close, Established, Link, LinkEvent, LinkId, LinkNews, SendMessage,
@@ -54,4 +60,5 @@ pub use frame::WireMessage;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
 pub use listen::{Listening, listen};
 pub use open::Open;
+pub use records::LinkRecords;
 pub use tls::{Admission, Tls, TlsError};

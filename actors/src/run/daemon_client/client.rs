@@ -1,6 +1,5 @@
 //! A client of this host's own daemon.
 
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Q
 use flotilla_messages::wire::Hello;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
+use crate::kit::Endpoint;
 use crate::net::link::{
     Admission, Close, End, Link, LinkEvent, LinkNews, Open, SendMessage, Settings, Timing, Tls, TlsError,
 };
@@ -25,7 +25,7 @@ pub enum ConnectError {
     #[error("peerd is not responding on {address}: {reason}")]
     Nobody {
         /// The address that was dialled.
-        address: SocketAddr,
+        address: Endpoint,
         /// The system's error.
         reason: String,
     },
@@ -33,7 +33,7 @@ pub enum ConnectError {
     #[error("the peerd on {address} has a different identity from this home: {reason}")]
     OtherIdentity {
         /// The daemon's address.
-        address: SocketAddr,
+        address: Endpoint,
         /// How the link ended; it names the other key.
         reason: String,
     },
@@ -41,7 +41,7 @@ pub enum ConnectError {
     #[error("cannot query the peerd on {address}: {end}")]
     Refused {
         /// The address that was dialled.
-        address: SocketAddr,
+        address: Endpoint,
         /// How the link ended.
         end: End,
     },
@@ -96,7 +96,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ConnectError`].
-    pub async fn connect(address: SocketAddr, identity: &Identity) -> Result<Self, ConnectError> {
+    pub async fn connect(address: impl Into<Endpoint>, identity: &Identity) -> Result<Self, ConnectError> {
+        let address = address.into();
         let own = identity.fingerprint();
         // The link checks the daemon's key, rather than the handshake, so that the error can name another identity.
         let tls = Tls::new(identity.signing_key(), Admission::AnyKey(TrustedKeys::from_iter([own])))?;
@@ -105,7 +106,7 @@ impl Client {
         let open = settings.open.clone();
         let (sender, mut news) = channel(16);
         let owner = LinkOwner(sender).start().recipient();
-        let link = Link::dial(0, address, Some(own), &tls, Rc::new(settings), owner);
+        let link = Link::dial(0, address.clone(), Some(own), &tls, Rc::new(settings), owner);
         loop {
             match news.recv().await {
                 Some(LinkEvent::Up(_)) => return Ok(Self { link, open, news }),
@@ -216,7 +217,7 @@ impl Drop for Client {
     }
 }
 
-fn failed(address: SocketAddr, end: End) -> ConnectError {
+fn failed(address: Endpoint, end: End) -> ConnectError {
     match end {
         End::Unreachable(reason) => ConnectError::Nobody { address, reason },
         End::OtherKey { .. } => ConnectError::OtherIdentity { address, reason: end.to_string() },

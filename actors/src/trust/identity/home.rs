@@ -8,6 +8,7 @@
 //! | `data/lock` | an empty file, locked while a process changes the directory |
 //! | `data/hosts` | machines that were paired by their address, as `host:port` with the UDP port; one per line |
 //! | `data/peerd.pid`, `data/peerd.ports` | the running daemon, and where it listens |
+//! | `data/peerd.sock` | the running daemon's Local port, a unix socket of mode 0600 |
 //! | `trusted/<fingerprint>.pem` | a key approved here, or this machine's own public key, to be given to others |
 //! | `trusted/<fingerprint>.statement` | the latest statement of this key, verified |
 //! | `barred/<fingerprint>` | a key revoked here; its PEM form if the key is known, otherwise empty |

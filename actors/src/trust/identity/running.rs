@@ -8,7 +8,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::error::HomeError;
 use super::files;
 use super::home::{Home, Lock};
+use crate::kit::Endpoint;
 
 /// The mode of files that others may read.
 const PUBLIC: u32 = 0o644;
@@ -26,8 +27,9 @@ const MOST_BYTES: usize = 4096;
 /// The addresses at which a daemon listens, which may differ from its configuration (port 0, no IPv6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ports {
-    /// The address of the Local port.
-    pub local: SocketAddr,
+    /// The TCP address of the Local port, if one was requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local: Option<SocketAddr>,
     /// The address of the Work port.
     pub work: SocketAddr,
     /// The address of the Status port.
@@ -48,13 +50,14 @@ pub enum ClaimError {
     Running(u32),
 }
 
-/// The daemon's claim to its home directory, held while the daemon runs. Removes both files when dropped.
+/// The daemon's claim to its home directory, held while the daemon runs. Removes its files when dropped.
 #[derive(Debug)]
 pub struct Claim {
     /// The pid file, locked for the life of the claim.
     _file: File,
     pid_file: PathBuf,
     ports_file: PathBuf,
+    socket: PathBuf,
     stale: Option<u32>,
 }
 
@@ -65,6 +68,22 @@ impl Home {
 
     fn ports_file(&self) -> PathBuf {
         self.path().join("data/peerd.ports")
+    }
+
+    /// Returns the path of the Local port's unix socket.
+    pub fn socket(&self) -> PathBuf {
+        self.path().join("data/peerd.sock")
+    }
+
+    /// Returns where to ask a daemon with these ports: at its socket, which other users cannot crowd. TCP is for a daemon
+    /// that has no socket.
+    pub fn local_port(&self, ports: Option<Ports>) -> Endpoint {
+        let socket = self.socket();
+        let has_socket = fs::metadata(&socket).is_ok_and(|meta| meta.file_type().is_socket());
+        match ports.and_then(|ports| ports.local) {
+            Some(address) if !has_socket => Endpoint::Tcp(address),
+            _ => Endpoint::Unix(socket),
+        }
     }
 
     /// Makes this process the daemon of the home directory.
@@ -97,7 +116,8 @@ impl Home {
             .and_then(|()| file.rewind())
             .and_then(|()| file.write_all(format!("{}\n", std::process::id()).as_bytes()));
         written.map_err(HomeError::io("write", &pid_file))?;
-        let claim = Claim { _file: file, pid_file, ports_file: self.ports_file(), stale };
+        let claim =
+            Claim { _file: file, pid_file, ports_file: self.ports_file(), socket: self.socket(), stale };
         files::remove(&claim.ports_file)?;
         Ok(claim)
     }
@@ -182,6 +202,7 @@ impl Drop for Claim {
     fn drop(&mut self) {
         // The next daemon notices files that cannot be removed as stale.
         let _ = fs::remove_file(&self.ports_file);
+        let _ = fs::remove_file(&self.socket);
         let _ = fs::remove_file(&self.pid_file);
     }
 }
@@ -220,7 +241,7 @@ mod tests {
 
     fn ports() -> Ports {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        Ports { local: address(1), work: address(2), status: address(3), discovery: Some(4) }
+        Ports { local: Some(address(1)), work: address(2), status: address(3), discovery: Some(4) }
     }
 
     #[test]

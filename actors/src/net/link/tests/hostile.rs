@@ -268,7 +268,7 @@ async fn a_hello_that_drips_in_is_late() {
 async fn half_open_connections_are_few_and_give_way() {
     let (a, b) = Peer::pair();
     let (mut a, mut b) = (a, b.hurried());
-    b.quotas = Quotas { half_open: 8, half_open_per_address: 8, ..Quotas::default() };
+    b.quotas = Quotas { half_open: 8, ..Quotas::default() };
     let listening = b.listen().await;
     let mut crowd = Vec::new();
     for _ in 0..40 {
@@ -281,43 +281,34 @@ async fn half_open_connections_are_few_and_give_way() {
     })
     .await;
     assert!((1..=8).contains(&most), "{most} at a time");
-    assert!(listening.refusals().iter().all(|refusal| refusal.end == End::Late(Stage::Handshake)));
+    assert_eq!(refusal(&listening, 40).await, End::Late(Stage::Handshake));
     for stream in &mut crowd {
         assert_eq!(stream.read(&mut [0; 16]).await.unwrap_or(0), 0, "closed");
     }
     still_serves(&mut a, &mut b, &listening).await;
 }
 
-/// Uses the default quotas and deadlines. Excess connections from one address are closed at once.
-#[cfg(target_os = "linux")] // Elsewhere 127.0.0.2 is not an address of this host.
+#[cfg(target_os = "linux")] // Elsewhere 127.0.1.1 is not an address of this host.
 #[actix_rt::test]
-async fn thousands_of_half_open_connections_do_not_lock_out_other_addresses() {
-    const CROWD: u64 = 3000;
-    let (a, mut b) = Peer::pair();
-    let listening = b.listen().await;
-    let most = b.quotas.half_open_per_address;
+async fn a_slow_peer_that_was_linked_before_keeps_its_place_against_many_networks() {
+    let (mut a, mut b) = Peer::pair();
+    b.quotas.half_open = 4;
+    b.settings.timing.handshake = Duration::from_secs(600);
+    let (other_port, listening) = (b.listen().await, b.listen().await);
+    still_serves(&mut a, &mut b, &other_port).await;
+    let slow = connect(&listening).await;
     let mut crowd = Vec::new();
-    for number in 1..=CROWD {
-        let mut stream = connect(&listening).await;
-        until("it is taken or refused", || {
-            let occupancy = listening.occupancy();
-            assert!(occupancy.half_open <= most, "{occupancy:?}");
-            occupancy.half_open as u64 + occupancy.refused == number
-        })
-        .await;
-        if crowd.len() < most {
-            crowd.push(stream);
-        } else {
-            assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0, "closed at once");
-        }
+    for network in 1..=20 {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, network, 1], 0).into()).unwrap();
+        crowd.push(socket.connect(listening.address()).await.unwrap());
     }
-    assert_eq!(listening.refusals().len(), 32, "the memory of them is bounded");
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
-    let mut stream = secure(&a, socket.connect(listening.address()).await.unwrap()).await;
+    for evicted in &mut crowd[..17] {
+        until_closed(evicted).await;
+    }
+    let mut stream = secure(&a, slow).await;
     greet(&mut stream).await;
-    let up = b.established().await;
-    assert_eq!((up.peer, up.allowance), (a.fingerprint, Allowance::Full));
+    assert_eq!(b.established().await.peer, a.fingerprint);
 }
 
 #[actix_rt::test]
@@ -345,14 +336,23 @@ async fn a_slow_message_gives_a_stranger_no_extra_time() {
 }
 
 #[actix_rt::test]
-async fn one_address_cannot_take_all_half_open_places() {
-    let (_, mut b) = Peer::pair();
-    b.quotas = Quotas { half_open: 8, half_open_per_address: 3, ..Quotas::default() };
+async fn silent_connections_from_its_own_address_do_not_interrupt_a_handshake() {
+    let (a, mut b) = Peer::pair();
+    b.quotas.half_open = 4;
+    b.settings.timing.handshake = Duration::from_secs(600);
     let listening = b.listen().await;
+    let name = ServerName::try_from("localhost").unwrap();
+    let mut first = Vec::new();
+    rustls::ClientConnection::new(a.tls().client, name).unwrap().write_tls(&mut first).unwrap();
+    let mut slow = connect(&listening).await;
+    slow.write_all(&first).await.unwrap();
+    slow.read_u8().await.unwrap();
     let mut crowd = Vec::new();
     for _ in 0..10 {
         crowd.push(connect(&listening).await);
     }
-    until("most are refused at once", || listening.occupancy().refused == 7).await;
-    assert_eq!(listening.occupancy().half_open, 3);
+    for evicted in &mut crowd[..7] {
+        until_closed(evicted).await;
+    }
+    assert_eq!((listening.occupancy().half_open, listening.occupancy().refused), (4, 7));
 }

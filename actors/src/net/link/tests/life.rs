@@ -212,7 +212,7 @@ async fn messages_need_a_link_that_is_up_and_must_fit_into_a_frame() {
 #[actix_rt::test]
 async fn a_link_that_is_up_takes_no_half_open_place() {
     let (mut a, mut b) = Peer::pair();
-    b.quotas = Quotas { half_open: 2, half_open_per_address: 1, ..Quotas::default() };
+    b.quotas = Quotas { half_open: 2, ..Quotas::default() };
     let listening = b.listen().await;
     for up in 1..=4 {
         a.dial(&listening);

@@ -120,7 +120,7 @@ impl Peer {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let securing = Box::pin(async { Ok(secured) });
         let settings = Rc::new(self.settings.clone());
-        Link::new(LinkId::Dialled(1), address, securing, admission, settings, None, self.owner.clone())
+        Link::new(LinkId::Dialled(1), address.into(), securing, admission, settings, None, self.owner.clone())
             .start()
     }
 
