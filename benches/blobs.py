@@ -5,7 +5,7 @@ slow link.
 usage: benches/blobs.py [--peers 8] [--megabytes 40] [--rate 100mbit] [--runs 3] [--bin DIR]
 
 The client is in a network namespace behind a link of that rate, both ways; the peers are on the other side of it and
-reach one another over loopback. With exchange all peers trust one another, so each may fetch the engine from one that has
+reach one another at full speed. With exchange all peers trust one another, so each may fetch the engine from one that has
 it; without, they trust the client alone, so all get it from the client. The engine is random bytes behind a small
 program: no compression makes it smaller. Measured is the time from the start of the command until the first, and until
 the last peer joins. Needs root, ip, tc, cc, and: cargo build --release --bins
@@ -47,11 +47,22 @@ class Exchange(network.Bench):
                         self.peerd(home, "approve", key)
         for home in homes:
             settings = ["local.address=127.0.0.1:0", f"work.address={sync.NEAR}:0", f"status.address={sync.NEAR}:0",
-                        "discovery.enabled=false", "work.jobs=1"]
+                        f'discovery.interfaces=["{sync.NEAR_INTERFACE}"]', "work.jobs=1"]
             self.peerd(home, "start", "--allow-root", *(word for set in settings for word in ("--set", set)))
             status = json.loads(self.peerd(home, "status", "--json"))
             work = next(port for port in status["ports"] if port["name"] == "Work")
             self.peers.append((home, work["address"], status["pid"]))
+        if friends:
+            self.wait_for_links(homes)
+
+    def wait_for_links(self, homes):
+        """A peer fetches only from those that it has a link to."""
+        end = time.monotonic() + 60
+        for home in homes:
+            while sum(peer["usable"] for peer in json.loads(self.peerd(home, "status", "--json"))["peers"]) < len(homes) - 1:
+                if time.monotonic() > end:
+                    sys.exit("the peers do not find one another:\n" + self.peerd(home, "status"))
+                time.sleep(0.1)
 
     def times(self, root, inside, log):
         """Seconds until each peer took part, sorted."""

@@ -25,6 +25,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 NAMESPACE = f"flsync{os.getpid()}"
 NEAR, FAR = "10.213.7.1", "10.213.7.2"
+NEAR_INTERFACE = f"a{os.getpid()}"
 
 
 def make_tree(source, root, files):
@@ -63,7 +64,7 @@ def link(rate):
     inside = ["ip", "netns", "exec", NAMESPACE]
     ip("netns", "add", NAMESPACE)
     try:
-        near, far = f"a{os.getpid()}", f"b{os.getpid()}"
+        near, far = NEAR_INTERFACE, f"b{os.getpid()}"
         ip("link", "add", near, "type", "veth", "peer", "name", far, "netns", NAMESPACE)
         ip("addr", "add", f"{NEAR}/24", "dev", near)
         ip("link", "set", near, "up")

@@ -33,6 +33,7 @@
 //! | [`inputs`] | the files a run needs, by content: digests, directories, packs |
 //! | [`wire`] | frames: length, snappy, CBOR, and their limits |
 //! | [`packet`] | a client's signed request that a peer run its tests |
+//! | [`ticket`] | a client's signed permission for one peer to fetch blobs from another |
 //! | [`port`] | the messages of the Local, Work and Status ports |
 
 pub mod amount;
@@ -64,6 +65,7 @@ pub mod shell_words;
 pub mod skip;
 pub mod statement;
 pub mod summary;
+pub mod ticket;
 pub mod untrusted;
 pub mod wire;
 

@@ -1,13 +1,13 @@
 //! Large blobs that peers send to each other, and what happens if that fails.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use flotilla_actors::content::inputs::{Packs, Tree};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::ticket::Ticket;
 
 use crate::client::{Client, Files, lease};
 use crate::harness::{Cluster, Polls};
@@ -38,6 +38,7 @@ async fn three(friends: bool) -> Cluster {
     cluster.approve(HOLDER, CLIENT).await;
     if friends {
         cluster.befriend(PEER, HOLDER).await;
+        cluster.until_friends(PEER, HOLDER).await;
     }
     cluster
 }
@@ -66,13 +67,13 @@ enum Came {
     FromClient,
 }
 
-/// Sends everything to the peer except the large blob, which the peer is told to fetch from `at`. Then a test runs with
-/// it.
+/// Sends everything to the peer except the large blob, which the peer is told to fetch from `key`, with a ticket for
+/// `job`. Then a test runs with it.
 async fn told_of(
     cluster: &Cluster,
     (files, tree, large): &(Files, Tree, Digest),
     key: Fingerprint,
-    at: SocketAddr,
+    job: [u8; 32],
 ) -> Came {
     let mut client = connect(cluster, PEER).await;
     client.turn().await;
@@ -91,7 +92,8 @@ async fn told_of(
             } else {
                 told = true;
                 wanted.retain(|digest| digest != large);
-                client.say(WorkMessage::Elsewhere { blobs: vec![*large], holder: key, address: at });
+                let ticket = Ticket::issue(client.identity.signing_key(), &job, client.peer);
+                client.say(WorkMessage::Elsewhere { blobs: vec![*large], holder: key, ticket });
             }
         }
         for pack in Packs::new(tree, wanted).unwrap() {
@@ -112,10 +114,6 @@ fn blob(cluster: &Cluster, digest: &Digest) -> PathBuf {
     cluster.peers[HOLDER].home().path().join("blobs").join(&text[..2]).join(&text[2..])
 }
 
-fn holder(cluster: &Cluster) -> (Fingerprint, SocketAddr) {
-    (cluster.peers[HOLDER].fingerprint, cluster.daemon(HOLDER).addresses().work)
-}
-
 /// Makes the peer forget the blob: deletes it from the peer's store, and deletes the client's workspace.
 fn forget(cluster: &Cluster, digest: &Digest) {
     let text = digest.to_string();
@@ -126,18 +124,17 @@ fn forget(cluster: &Cluster, digest: &Digest) {
 }
 
 #[actix_rt::test]
-async fn a_blob_comes_from_a_peer_that_works_and_from_one_that_does_not() {
+async fn a_blob_comes_from_a_peer_as_long_as_it_works_for_the_client() {
     let cluster = three(true).await;
     let shipped = files();
-    let (key, at) = holder(&cluster);
     let mut working = connect(&cluster, HOLDER).await;
+    let (key, job) = (working.peer, working.exporter);
     working.ready(&shipped.0).await;
     // It is the client's turn at the holder, and the peer has to fetch beside that.
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromThere);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromThere);
     working.done().await;
     forget(&cluster, &shipped.2);
-    // The holder serves no client now, so the peer looks like a client at first.
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromThere);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     // The peer does not count as a client that others would have to wait for.
     let mut next = connect(&cluster, HOLDER).await;
     next.ready(&shipped.0).await;
@@ -149,16 +146,14 @@ async fn a_blob_comes_from_a_peer_that_works_and_from_one_that_does_not() {
 async fn what_cannot_be_fetched_comes_from_the_client() {
     let cluster = three(true).await;
     let shipped = files();
-    let (key, at) = holder(&cluster);
-    // The holder does not have the blob.
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromClient);
-    forget(&cluster, &shipped.2);
-    // Nobody listens at the address; another key answers; the key is not trusted.
-    let nobody = "127.0.0.1:1".parse().unwrap();
-    assert_eq!(told_of(&cluster, &shipped, key, nobody).await, Came::FromClient);
-    forget(&cluster, &shipped.2);
-    let other = cluster.peers[CLIENT].fingerprint;
-    assert_eq!(told_of(&cluster, &shipped, other, at).await, Came::FromClient);
+    let mut working = connect(&cluster, HOLDER).await;
+    working.ready(&Files::new(&[])).await;
+    // The holder does not have the blob; there is no link to the other key.
+    for holder in [HOLDER, CLIENT] {
+        let key = cluster.peers[holder].fingerprint;
+        assert_eq!(told_of(&cluster, &shipped, key, working.exporter).await, Came::FromClient);
+        forget(&cluster, &shipped.2);
+    }
     cluster.end().await;
 }
 
@@ -166,18 +161,18 @@ async fn what_cannot_be_fetched_comes_from_the_client() {
 async fn a_holder_that_sends_something_else_is_found_out() {
     let cluster = three(true).await;
     let shipped = files();
-    let (key, at) = holder(&cluster);
     let mut working = connect(&cluster, HOLDER).await;
+    let (key, job) = (working.peer, working.exporter);
     working.ready(&shipped.0).await;
     // What a malicious holder would send: the same size, other bytes.
     let path = blob(&cluster, &shipped.2);
     fs::remove_file(&path).unwrap();
     fs::write(&path, vec![7; 3_000_000]).unwrap();
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromClient);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     // The holder's file ends in the middle of the blob.
     forget(&cluster, &shipped.2);
     fs::write(&path, &noise(3_000_000)[..1_500_000]).unwrap();
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromClient);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     cluster.end().await;
 }
 
@@ -185,11 +180,11 @@ async fn a_holder_that_sends_something_else_is_found_out() {
 async fn strangers_get_no_blob() {
     let cluster = three(false).await;
     let shipped = files();
-    let (key, at) = holder(&cluster);
     let mut working = connect(&cluster, HOLDER).await;
+    let (key, job) = (working.peer, working.exporter);
     working.ready(&shipped.0).await;
     // Neither trusts the other.
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromClient);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     forget(&cluster, &shipped.2);
     // The peer trusts the holder, which does not trust it.
     cluster.approve(PEER, HOLDER).await;
@@ -197,7 +192,7 @@ async fn strangers_get_no_blob() {
     while cluster.view(PEER, HOLDER).await.is_none() {
         assert!(polls.next().await, "they do not meet");
     }
-    assert_eq!(told_of(&cluster, &shipped, key, at).await, Came::FromClient);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     cluster.end().await;
 }
 
@@ -207,12 +202,12 @@ async fn a_client_is_not_asked_for_blobs() {
     let shipped = files();
     let mut working = connect(&cluster, HOLDER).await;
     working.ready(&shipped.0).await;
-    working.say(WorkMessage::Fetch(vec![shipped.2]));
-    assert!(working.refusal().await.contains("may not fetch"));
+    working.say(WorkMessage::Fetch { blobs: vec![shipped.2], ticket: Ticket::default() });
+    assert!(working.refusal().await.contains("only with a ticket"));
     let mut early = connect(&cluster, PEER).await;
     early.turn().await;
-    let (holder, address) = holder(&cluster);
-    early.say(WorkMessage::Elsewhere { blobs: vec![shipped.2], holder, address });
+    let (holder, ticket) = (working.peer, Ticket::default());
+    early.say(WorkMessage::Elsewhere { blobs: vec![shipped.2], holder, ticket });
     assert!(early.refusal().await.contains("not requested"));
     cluster.end().await;
 }

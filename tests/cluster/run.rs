@@ -461,6 +461,7 @@ async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other()
     let cluster = cluster(4).await;
     for (one, other) in [(1, 2), (2, 3), (1, 3)] {
         cluster.befriend(one, other).await;
+        cluster.until_friends(one, other).await;
     }
     let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1, 2, 3])));
     let ran = Ran::of(options, &tree).await;

@@ -170,7 +170,7 @@ impl Daemon {
             store_paths: store_paths(home, &settings.work_settings),
             settings: settings.work_settings,
             confinement,
-            dialler: work::Dialler { tls: tls.workers, settings: ports.work.settings },
+            dialler: ports.work.dialler(tls.workers, &registry),
         };
         let (load, work_watch) = (local.address().recipient(), watch("WorkHandler"));
         let work = work.run(WorkHandler::new(ports.work.listening, work_dependencies, load, work_watch));
@@ -396,6 +396,14 @@ struct OpenPort {
     listening: Listening,
     address: SocketAddr,
     settings: Rc<link::Settings>,
+}
+
+impl OpenPort {
+    /// Returns what the Work port needs to dial those of other peers.
+    fn dialler(&self, tls: Tls, registry: &Addr<PeerRegistry>) -> work::Dialler {
+        let (settings, registry) = (Rc::clone(&self.settings), registry.clone().recipient());
+        work::Dialler { tls, settings, registry, own: self.address }
+    }
 }
 
 struct OpenPorts {

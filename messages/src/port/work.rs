@@ -13,13 +13,13 @@
 //! ```
 //!
 //! **Large blobs from peer to peer.** If another peer of the run already has a blob, a client may answer `Want` with
-//! `Elsewhere`. The peer then connects to the Work port of that holder, provided that the two trust each other, and
-//! sends `Fetch` instead of waiting for its turn:
+//! `Elsewhere`, once for each blob. It names a key, never an address. If the peer has a link to that holder, it connects
+//! to the holder's Work port and sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
 //!
 //! ```text
 //!  peer                                     holder
 //!    |--------------- Fetch [ ... ] --------->|   first, whatever Queue it is told
-//!    |  <------------- Pack, Pack ... --------|   pieces of blobs that are here; then Bye, or Refused
+//!    |  <------------- Pack, Pack ... --------|   pieces of the job's blobs; then Bye, or Refused
 //! ```
 //!
 //! Blobs received this way are verified by their digests as always. On any failure the peer sends `Want` to its
@@ -28,13 +28,13 @@
 //! Either side may end the link with Bye. A link that ends without it counts as lost, and its leases are given out
 //! again.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::inputs::{Digest, Pack};
+use crate::ticket::Ticket;
 use crate::{Fingerprint, Judgement, Outcome, Output, TestCase, TestName};
 
 /// The port's number, unless it is configured.
@@ -86,11 +86,16 @@ pub enum WorkMessage {
         blobs: Vec<Digest>,
         /// The key of the peer that has them.
         holder: Fingerprint,
-        /// The address of the holder's Work port.
-        address: SocketAddr,
+        /// The permission to show there.
+        ticket: Ticket,
     },
-    /// From another peer, instead of a client: send those of these blobs that are present.
-    Fetch(Vec<Digest>),
+    /// From another peer, instead of a client: send these blobs of the current job.
+    Fetch {
+        /// Digests of large blobs.
+        blobs: Vec<Digest>,
+        /// The permission of the job's client.
+        ticket: Ticket,
+    },
     /// Client to peer: nothing more will be assigned, and results of open leases are no longer needed.
     Done,
     /// Peer to client: the request is rejected, or can no longer be served. Only Bye follows.
@@ -172,7 +177,7 @@ impl WorkMessage {
     pub fn is_within_limits(&self) -> bool {
         match self {
             Self::Want(digests) => digests.len() <= MOST_WANTED,
-            Self::Elsewhere { blobs: digests, .. } | Self::Fetch(digests) => digests.len() <= MOST_FETCHED,
+            Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MOST_FETCHED,
             Self::Assign(leases) => leases.len() <= MOST_LEASES,
             Self::Withdraw(leases) => leases.len() <= MOST_LEASES,
             Self::News(news) => news.len() <= MOST_NEWS,

@@ -69,12 +69,8 @@ fn messages() -> Vec<WorkMessage> {
         WorkMessage::Assign(vec![RemoteLease { lease: 5, case, keep_output: true }]),
         WorkMessage::Withdraw(vec![5, 1 << 40]),
         WorkMessage::News(news),
-        WorkMessage::Elsewhere {
-            blobs: digests(),
-            holder: Fingerprint([9; 32]),
-            address: "[2001:db8::1]:4321".parse().unwrap(),
-        },
-        WorkMessage::Fetch(digests()),
+        WorkMessage::Elsewhere { blobs: digests(), holder: Fingerprint([9; 32]), ticket: Ticket::default() },
+        WorkMessage::Fetch { blobs: digests(), ticket: Ticket::default() },
         WorkMessage::Done,
         WorkMessage::Refused { reason: "not trusted".into() },
     ]

@@ -75,6 +75,11 @@ pub struct PeerSnapshot {
 #[rtype(result = "Option<[u8; 32]>")]
 pub struct GetHeardKey(pub Fingerprint);
 
+/// Requests the address of a peer's Work port, if a link proves that the peer is on that host.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<SocketAddr>")]
+pub struct GetWorkAddress(pub Fingerprint);
+
 /// Requests the machines on which `peerd pair` runs and that are not trusted here.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<Peer>")]
@@ -249,6 +254,14 @@ impl Handler<GetHeardKey> for PeerRegistry {
 
     fn handle(&mut self, GetHeardKey(key): GetHeardKey, _: &mut Self::Context) -> Self::Result {
         self.core.table().get(&key)?.peer.as_ref().map(|peer| peer.key)
+    }
+}
+
+impl Handler<GetWorkAddress> for PeerRegistry {
+    type Result = Option<SocketAddr>;
+
+    fn handle(&mut self, GetWorkAddress(key): GetWorkAddress, _: &mut Self::Context) -> Self::Result {
+        self.core.table().get(&key).filter(|seen| seen.is_linked())?.work_address()
     }
 }
 

@@ -15,8 +15,8 @@ mod table;
 mod view;
 
 pub use actor::{
-    GetHeardKey, GetPairingPeers, GetPeers, PeerRegistry, PeerSnapshot, Performance, SetDiscovery,
-    SetPairing, ThisMachine, Unresponsive,
+    GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot, Performance,
+    SetDiscovery, SetPairing, ThisMachine, Unresponsive,
 };
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};

@@ -272,14 +272,11 @@ impl CoreActor for WorkSession {
             }
             Effect::Survey => self.survey(context),
             Effect::Store(pack) => self.arriving = Some(pack),
-            Effect::Fetch { blobs, holder, address } => {
-                let request = FetchRequest { client: self.client.key, blobs, holder, address };
+            Effect::Fetch { blobs, holder, ticket } => {
+                let request = FetchRequest { client: self.client.key, blobs, holder, ticket };
                 let SessionDeps { inputs, dialler, .. } = &self.deps;
                 let ended = context.address().recipient();
                 self.fetchers.push(Fetcher::start(request, dialler, inputs.clone(), ended));
-            }
-            Effect::Serve(blobs) => {
-                self.handler.do_send(SessionEvent::Serve { link: self.client.link.clone(), blobs });
             }
             Effect::Prepare => self.lay_out(context),
             Effect::Run(leases) => {

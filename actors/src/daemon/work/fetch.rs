@@ -3,6 +3,8 @@
 //! Both ends are trusted to run tests, but not to keep to the protocol. The fetching end accepts only the blobs that it
 //! requested, verifies them by their digests, and limits how long it waits. The serving end reads a piece from the disk
 //! only when the piece before it is being sent, and serves only a few peers at a time.
+//!
+//! The client chooses no address: the holder is dialled on the host where it has proved its key to this daemon.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,11 +19,13 @@ use actix::{
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use tokio::time::{Instant, timeout};
 
 use super::input_store::{Cut, CutOut, Fetched, GiveUp, InputStore, PutFetched};
 use super::messages::FetchEnded;
+use crate::daemon::registry::GetWorkAddress;
 use crate::net::link::{Close, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls, WaitForCapacity};
 
 /// The maximum time to receive the next piece; on the serving end, the maximum time until there is room to send it.
@@ -42,12 +46,24 @@ pub struct Dialler {
     pub tls: Tls,
     /// The settings of the links.
     pub settings: Rc<Settings>,
+    /// Knows where peers are.
+    pub registry: Recipient<GetWorkAddress>,
+    /// The address that this daemon's Work port listens on.
+    pub own: SocketAddr,
+}
+
+/// Whether a client may have this address dialled by a daemon that listens on `own`. Services on loopback count on being
+/// out of reach of other machines; but if the daemon listens only there, its clients are on this machine anyway.
+fn may_dial(own: SocketAddr, address: SocketAddr) -> bool {
+    let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
+    is_loopback(own) || !is_loopback(address)
 }
 
 /// The actor that fetches blobs from one peer.
 pub struct Fetcher {
     client: Fingerprint,
     wanted: BTreeSet<Digest>,
+    ticket: Ticket,
     left: usize,
     inputs: Addr<InputStore>,
     ended: Recipient<FetchEnded>,
@@ -65,8 +81,8 @@ pub struct FetchRequest {
     pub blobs: Vec<Digest>,
     /// The peer that has the blobs.
     pub holder: Fingerprint,
-    /// The address of the holder's Work port.
-    pub address: SocketAddr,
+    /// The client's permission.
+    pub ticket: Ticket,
 }
 
 /// Stops a fetch when its blobs are no longer needed.
@@ -83,19 +99,28 @@ impl Fetcher {
         inputs: Addr<InputStore>,
         ended: Recipient<FetchEnded>,
     ) -> Addr<Self> {
-        let FetchRequest { client, blobs, holder, address } = request;
-        let Dialler { tls, settings } = dialler.clone();
+        let FetchRequest { client, blobs, holder, ticket } = request;
+        let Dialler { tls, settings, registry, own } = dialler.clone();
         Self::create(move |context| {
-            let owner = context.address().recipient();
-            let link = Link::dial(0, address, Some(holder), &tls, settings, owner);
+            let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
+            context.spawn(found.map(move |found, this, context| match found.ok().flatten() {
+                _ if this.is_over => {}
+                Some(address) if may_dial(own, address) => {
+                    let owner = context.address().recipient();
+                    this.link = Some(Link::dial(0, address, Some(holder), &tls, settings, owner));
+                }
+                Some(_) => this.end(&format!("{holder} has a loopback address"), context),
+                None => this.end(&format!("there is no link to {holder}"), context),
+            }));
             let now = Instant::now();
             Self {
                 client,
                 wanted: blobs.into_iter().collect(),
+                ticket,
                 left: usize::MAX,
                 inputs,
                 ended,
-                link: Some(link),
+                link: None,
                 begun: now,
                 last_piece: now,
                 is_over: false,
@@ -164,7 +189,7 @@ impl Handler<LinkNews<WorkMessage>> for Fetcher {
             _ if self.is_over => {}
             LinkEvent::Up(up) => {
                 let blobs = self.wanted.iter().copied().collect();
-                up.link.do_send(SendMessage(WorkMessage::Fetch(blobs)));
+                up.link.do_send(SendMessage(WorkMessage::Fetch { blobs, ticket: self.ticket.clone() }));
             }
             // The link reads on when the pack is stored.
             LinkEvent::Message(WorkMessage::Pack(pack)) => return self.put(pack),
@@ -192,14 +217,15 @@ impl Handler<StopFetch> for Fetcher {
     }
 }
 
-/// Sends another peer those of the requested blobs that are present. `held` counts this transfer until it is over.
+/// Sends another peer the requested blobs of this client's job. `held` counts this transfer until it is over.
 pub async fn serve(
     link: Addr<Link<WorkMessage>>,
     inputs: Addr<InputStore>,
+    client: Fingerprint,
     blobs: Vec<Digest>,
     held: Rc<()>,
 ) {
-    let reason = match give(&link, &inputs, blobs).await {
+    let reason = match give(&link, &inputs, client, blobs).await {
         Ok(()) => "done".to_owned(),
         Err(reason) => {
             link.do_send(SendMessage(WorkMessage::Refused { reason: reason.clone() }));
@@ -213,15 +239,16 @@ pub async fn serve(
 async fn give(
     link: &Addr<Link<WorkMessage>>,
     inputs: &Addr<InputStore>,
+    client: Fingerprint,
     blobs: Vec<Digest>,
 ) -> Result<(), String> {
     let gone = "the link was closed".to_owned();
     for digest in blobs {
         let mut next = Some(0);
         while let Some(offset) = next {
-            let Cut { pack, next: after } = match inputs.send(CutOut { digest, offset }).await {
+            let Cut { pack, next: after } = match inputs.send(CutOut { client, digest, offset }).await {
                 Ok(Ok(Some(cut))) => cut,
-                Ok(Ok(None)) => return Err(format!("blob {digest} is missing")),
+                Ok(Ok(None)) => return Err(format!("blob {digest} is not among the job's large files")),
                 Ok(Err(error)) => return Err(error.to_string()),
                 Err(_) => return Err("internal error".into()),
             };
@@ -237,4 +264,19 @@ async fn give(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_daemon_that_other_machines_reach_never_dials_loopback() {
+        let may = |own: &str, address: &str| may_dial(own.parse().unwrap(), address.parse().unwrap());
+        for loopback in ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
+            assert!(!may("[::]:9992", loopback) && !may("10.0.0.1:9992", loopback), "{loopback}");
+            assert!(may("127.0.0.1:9992", loopback), "{loopback}");
+        }
+        assert!(may("[::]:9992", "10.0.0.2:9992"));
+    }
 }

@@ -14,13 +14,14 @@ use actix::{
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::ticket::Ticket;
 use tokio::sync::oneshot;
 
 use super::actor::{GetRunning, ServedClient, SessionDeps, SessionInput, WorkSession};
 use super::admission::AdmissionPolicy;
 use super::fetch::{self, Dialler, MOST_SERVED};
 use super::input_store::{self, InputStore, StorePaths};
-use super::messages::{ClientLoad, SessionEvent};
+use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
 use super::queue::{ClientQueue, Effect, Input};
 use super::session::{self, Session};
 use super::settings::WorkSettings;
@@ -72,6 +73,8 @@ pub struct WorkHandler {
     waiting: BTreeMap<LinkId, WaitingClient>,
     /// The client that is served. Its session owns the link.
     serving: Option<(LinkId, Addr<WorkSession>)>,
+    /// The key of the served client and the exporter value of its link: what a ticket must name.
+    job: Option<(Fingerprint, [u8; 32])>,
     /// Receives the load that clients put on this machine.
     load: Recipient<ClientLoad>,
     /// `None` once the actor is stopping.
@@ -138,6 +141,7 @@ impl WorkHandler {
             queue: ClientQueue::default(),
             waiting: BTreeMap::new(),
             serving: None,
+            job: None,
             load,
             listening: Some(listening),
             stopping: None,
@@ -158,6 +162,7 @@ impl WorkHandler {
         let session = WorkSession::new(core, client, deps, context.address().recipient()).start();
         link.do_send(ChangeOwner(session.clone().recipient()));
         self.serving = Some((id, session));
+        self.job = Some((key, exporter));
     }
 
     fn tell_session(&self, input: session::Input) {
@@ -177,12 +182,15 @@ impl WorkHandler {
         }));
     }
 
-    /// Serves blobs to a peer in the background. Refuses if too many peers are served already.
-    fn serve(&self, link: Addr<Link<WorkMessage>>, blobs: Vec<Digest>) {
+    /// Serves blobs to a peer in the background. Refuses without a good ticket, or if too many peers are served already.
+    fn serve(&self, WaitingClient { key, link, .. }: WaitingClient, blobs: Vec<Digest>, ticket: &Ticket) {
+        let Some((client, _)) = self.job.filter(|(client, job)| ticket.admits(*client, job, key)) else {
+            return refuse(&link, NO_TICKET);
+        };
         if Rc::strong_count(&self.served) > MOST_SERVED {
             return refuse(&link, "too many peers are fetching from here");
         }
-        actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), blobs, Rc::clone(&self.served)));
+        actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), client, blobs, Rc::clone(&self.served)));
     }
 }
 
@@ -211,9 +219,9 @@ impl CoreActor for WorkHandler {
                 }
             }
             Effect::Begin(link) => self.begin(link, context),
-            Effect::Give { link, blobs } => {
+            Effect::Give { link, blobs, ticket } => {
                 if let Some(client) = self.waiting.remove(&link) {
-                    self.serve(client.link, blobs);
+                    self.serve(client, blobs, &ticket);
                 }
             }
             Effect::Refuse { link, reason } => {
@@ -277,15 +285,12 @@ impl Handler<SessionEvent> for WorkHandler {
 
     fn handle(&mut self, event: SessionEvent, context: &mut Self::Context) {
         match event {
-            SessionEvent::Serve { link, blobs } => {
-                link.do_send(ChangeOwner(context.address().recipient()));
-                self.serve(link, blobs);
-            }
             SessionEvent::Ended { link, in_order } => {
                 if self.serving.as_ref().is_none_or(|(serving, _)| *serving != link) {
                     return;
                 }
                 self.serving = None;
+                self.job = None;
                 if !in_order {
                     log::error!(target: "work", "a session did not shut down cleanly");
                     self.watch.give_up();

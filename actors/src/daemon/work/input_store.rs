@@ -122,10 +122,13 @@ pub struct GiveUp {
     pub blobs: BTreeSet<Digest>,
 }
 
-/// Reads a piece of a large blob, to be sent to another peer. Returns `None` if the blob is not in the store.
+/// Reads a piece of a large blob, to be sent to another peer. Returns `None` unless the blob is in the store and is a
+/// file of this client's current job.
 #[derive(Message)]
 #[rtype(result = "Result<Option<Cut>, StoreError>")]
 pub struct CutOut {
+    /// The client that has permitted it.
+    pub client: Fingerprint,
     /// The digest of the blob.
     pub digest: Digest,
     /// Where the piece begins, in bytes.
@@ -186,6 +189,8 @@ struct StoreJob {
     client: Fingerprint,
     root: Digest,
     pin: Option<PinId>,
+    /// The files of the tree, once all directories are known.
+    files: BTreeSet<Digest>,
     /// Blobs that have not arrived yet, with the size that the tree states. For directories, the tree states none.
     wanted: BTreeMap<Digest, Option<u64>>,
     workspace: Option<Workspace>,
@@ -222,13 +227,14 @@ impl InputStore {
         if self.job.is_none() {
             self.jobs += 1;
             let owner = Owner(self.jobs);
-            let wanted = BTreeMap::new();
+            let (files, wanted) = (BTreeSet::new(), BTreeMap::new());
             let (workspace, laying) = (None, None);
             self.job = Some(StoreJob {
                 owner,
                 client,
                 root,
                 pin: None,
+                files,
                 wanted,
                 workspace,
                 laying,
@@ -262,6 +268,7 @@ impl InputStore {
         }
         let files = store.missing(found.files.keys().copied());
         job.wanted = files_wanted(&files, &found);
+        job.files = found.files.keys().copied().collect();
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
             none => none.insert(
@@ -306,7 +313,10 @@ impl InputStore {
         job.wanted.len()
     }
 
-    fn cut_out(&mut self, CutOut { digest, offset }: &CutOut) -> Result<Option<Cut>, StoreError> {
+    fn cut_out(&mut self, CutOut { client, digest, offset }: &CutOut) -> Result<Option<Cut>, StoreError> {
+        if !self.job.as_ref().is_some_and(|job| job.client == *client && job.files.contains(digest)) {
+            return Ok(None);
+        }
         let mut packer = Packer::new()?;
         let room = packer.room().unwrap_or(0);
         let Some(Piece { bytes, total }) = self.store()?.piece(digest, *offset, room)? else {

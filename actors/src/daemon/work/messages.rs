@@ -1,22 +1,17 @@
 //! The messages from actors of the Work port to their parents.
 
-use actix::{Addr, Message};
+use actix::Message;
 use flotilla_messages::inputs::Digest;
-use flotilla_messages::port::work::WorkMessage;
 
-use crate::net::link::{Link, LinkId};
+use crate::net::link::LinkId;
+
+/// The refusal of a fetch. It is the same whether or not the blobs are here.
+pub const NO_TICKET: &str = "blobs are served only with a ticket for the current job";
 
 /// A message from a session to its handler.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub enum SessionEvent {
-    /// The client is a peer that fetches blobs: send it these. The session ends.
-    Serve {
-        /// The peer's link.
-        link: Addr<Link<WorkMessage>>,
-        /// The digests that the peer requested.
-        blobs: Vec<Digest>,
-    },
     /// The session has ended. Nothing follows.
     Ended {
         /// The link of the session's client.

@@ -28,6 +28,7 @@
 //! | `pace` | how many leases a client may have at a time |
 //! | `patience` | [`Patience`]: how long a client may be silent |
 //! | `admission` | the checks before anything is done: packets, cases, environment |
+//! | `referrals` | how often a client may send this machine to other peers for blobs |
 //! | `fetch` | large blobs from peer to peer |
 //! | `input_store` | the inputs on disk, on a separate thread |
 //! | `job` | how jobs are confined, and the setup of a job's host |
@@ -43,6 +44,7 @@ mod messages;
 mod pace;
 mod patience;
 mod queue;
+mod referrals;
 mod session;
 #[cfg(test)]
 mod session_tests;

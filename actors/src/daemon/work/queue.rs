@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
+use flotilla_messages::ticket::Ticket;
 
 use super::messages::ClientLoad;
 use crate::net::link::{KEY_NOT_TRUSTED, LinkId, SHUTTING_DOWN};
@@ -60,12 +61,14 @@ pub enum Effect {
     },
     /// It is this client's turn: notify it, and start its session.
     Begin(LinkId),
-    /// Send these blobs to the peer that fetches them. It has left the queue.
+    /// Send these blobs to the peer that fetches them, if its ticket is good. It has left the queue.
     Give {
         /// The peer's link.
         link: LinkId,
         /// The digests that the peer requested.
         blobs: Vec<Digest>,
+        /// The peer's permission, which has not been checked.
+        ticket: Ticket,
     },
     /// Refuse a waiting client and close its link. It has left the queue.
     Refuse {
@@ -166,8 +169,8 @@ impl ClientQueue {
     fn message(&mut self, link: LinkId, message: WorkMessage, trusted: bool, effects: &mut Vec<Effect>) {
         let effect = match message {
             // This is not a client but a peer that fetches blobs.
-            WorkMessage::Fetch(blobs) if trusted && blobs.len() <= MOST_FETCHED => {
-                Effect::Give { link, blobs }
+            WorkMessage::Fetch { blobs, ticket } if trusted && blobs.len() <= MOST_FETCHED => {
+                Effect::Give { link, blobs, ticket }
             }
             WorkMessage::Done => Effect::Refuse { link, reason: "done" },
             _ => Effect::Refuse { link, reason: "it is not this client's turn" },

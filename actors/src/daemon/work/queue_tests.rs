@@ -96,15 +96,22 @@ fn one_that_fetches_leaves_the_queue_and_one_that_talks_out_of_turn_is_refused()
     let mut bench = Bench::default();
     (0..4).for_each(|number| drop(bench.arrive(number)));
     let blobs = vec![Digest([1; 32])];
-    let fetch = || WorkMessage::Fetch(blobs.clone());
+    let fetch = || WorkMessage::Fetch { blobs: blobs.clone(), ticket: Ticket::default() };
     let message = |number, message, trusted| Input::Message { link: link(number), message, trusted };
     let effects = bench.take(message(1, fetch(), true));
-    assert!(effects.contains(&Effect::Give { link: link(1), blobs: blobs.clone() }), "{effects:?}");
+    assert!(
+        effects.contains(&Effect::Give { link: link(1), blobs: blobs.clone(), ticket: Ticket::default() }),
+        "{effects:?}"
+    );
     assert_eq!(bench.ahead, [(link(2), 1), (link(3), 2)].into());
     let effects = bench.take(message(2, fetch(), false));
     let reason = "it is not this client's turn";
     assert!(effects.contains(&Effect::Refuse { link: link(2), reason }), "{effects:?}");
-    let effects = bench.take(message(3, WorkMessage::Fetch(vec![Digest([1; 32]); MOST_FETCHED + 1]), true));
+    let effects = bench.take(message(
+        3,
+        WorkMessage::Fetch { blobs: vec![Digest([1; 32]); MOST_FETCHED + 1], ticket: Ticket::default() },
+        true,
+    ));
     assert!(effects.contains(&Effect::Refuse { link: link(3), reason }), "{effects:?}");
     assert_eq!(bench.load.clients, 1);
 }
@@ -163,7 +170,8 @@ proptest! {
                     came += 1;
                 }
                 Step::Speak(who, fetch, trusted) => {
-                    let message = if fetch { WorkMessage::Fetch(Vec::new()) } else { WorkMessage::Done };
+                    let request = WorkMessage::Fetch { blobs: Vec::new(), ticket: Ticket::default() };
+                    let message = if fetch { request } else { WorkMessage::Done };
                     let effects = bench.take(Input::Message { link: link(who), message, trusted });
                     let given = effects.iter().any(|effect| matches!(effect, Effect::Give { .. }));
                     prop_assert_eq!(given, fetch && trusted && model.contains(&link(who)));

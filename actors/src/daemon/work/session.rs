@@ -11,7 +11,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::{Digest, Pack};
@@ -20,19 +19,19 @@ use flotilla_messages::port::work::{
     JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
     WorkMessage,
 };
+use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{Fingerprint, Outcome, TestName};
 
 use super::admission::{AdmissionPolicy, admit, confined};
+use super::messages::NO_TICKET;
 use super::pace::{Pace, least};
 use super::patience::Patience;
+use super::referrals::{Referral, Referrals};
 use crate::execution::executor::LeaseResult;
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
 const MOST_ROUNDS: u32 = 200;
-
-/// The maximum number of peers from which blobs are fetched at a time.
-const MOST_FETCHES: u32 = 2;
 
 /// An input of a session.
 #[derive(Debug)]
@@ -104,11 +103,9 @@ pub enum Effect {
         blobs: Vec<Digest>,
         /// The key of the peer that has the blobs.
         holder: Fingerprint,
-        /// The address of the holder's Work port.
-        address: SocketAddr,
+        /// The client's permission, to be shown there.
+        ticket: Ticket,
     },
-    /// This is not a client but a peer that fetches blobs: send it these, and let the next client's turn come.
-    Serve(Vec<Digest>),
     /// Prepare everything for the first lease.
     Prepare,
     /// Run these leases, in this order.
@@ -160,8 +157,7 @@ pub struct Session {
     rounds: u32,
     /// Number of packs that are being stored.
     storing: u32,
-    /// Number of other peers from which blobs are being fetched.
-    fetching: u32,
+    referrals: Referrals,
     /// Number of job slots of this machine, and how many of them its own user has claimed.
     jobs: u16,
     claimed: u16,
@@ -200,7 +196,7 @@ impl Session {
             state: SessionState::Asked,
             rounds: 0,
             storing: 0,
-            fetching: 0,
+            referrals: Referrals::default(),
             jobs: jobs.max(1),
             claimed,
             credit: 0,
@@ -251,7 +247,7 @@ impl Session {
                 }
             }
             (Input::Fetched { left, missing }, state) => {
-                self.fetching = self.fetching.saturating_sub(1);
+                self.referrals.ended(missing.is_empty());
                 if state == SessionState::Receiving {
                     if !missing.is_empty() {
                         effects.push(Effect::Send(WorkMessage::Want(missing)));
@@ -311,23 +307,21 @@ impl Session {
                 self.until = None;
                 effects.push(Effect::Store(pack));
             }
-            (WorkMessage::Elsewhere { blobs, holder, address }, SessionState::Receiving) => {
-                if self.fetching >= MOST_FETCHES {
-                    effects.push(Effect::Send(WorkMessage::Want(blobs)));
-                } else {
-                    self.fetching += 1;
-                    self.until = None;
-                    effects.push(Effect::Fetch { blobs, holder, address });
+            (WorkMessage::Elsewhere { blobs, holder, ticket }, SessionState::Receiving) => {
+                match self.referrals.refer(&blobs) {
+                    Referral::Followed => {
+                        self.until = None;
+                        effects.push(Effect::Fetch { blobs, holder, ticket });
+                    }
+                    Referral::Declined => effects.push(Effect::Send(WorkMessage::Want(blobs))),
+                    Referral::Refused(reason) => self.refuse(reason.into(), effects),
                 }
             }
             (WorkMessage::Elsewhere { .. }, _) => {
                 self.refuse("a source of blobs that were not requested".into(), effects);
             }
-            (WorkMessage::Fetch(blobs), SessionState::Asked) => {
-                effects.push(Effect::Serve(blobs));
-                self.over("it only fetches blobs".into(), effects);
-            }
-            (WorkMessage::Fetch(_), _) => self.refuse("a client may not fetch blobs".into(), effects),
+            // It is the sender's own turn, so there is no other job that a ticket could be for.
+            (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_), _) => self.refuse("blobs that were not requested".into(), effects),
             (WorkMessage::Assign(leases), SessionState::Working) => self.assign(now, leases, effects),
             (WorkMessage::Withdraw(leases), SessionState::Working) => self.withdraw(now, &leases, effects),
@@ -354,7 +348,7 @@ impl Session {
     fn received(&mut self, now: Instant, left: usize, effects: &mut Vec<Effect>) {
         if left == 0 {
             self.survey(effects);
-        } else if self.storing == 0 && self.fetching == 0 {
+        } else if self.storing == 0 && !self.referrals.is_fetching() {
             self.until = Some(now + self.patience.pack);
         }
     }
@@ -376,6 +370,7 @@ impl Session {
             return;
         }
         self.state = SessionState::Receiving;
+        self.referrals.wanted(&missing);
         self.until = Some(now + self.patience.pack);
         let wants = missing.chunks(MOST_WANTED).map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
         effects.extend(wants);

@@ -8,6 +8,7 @@ use flotilla_messages::port::work::{
     JudgedRun, MOST_LEASES, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
     RemoteNews, WorkMessage,
 };
+use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{Arg, Captured, Exit, Judgement, Memory, Outcome, Output};
 use proptest::prelude::*;
 
@@ -159,20 +160,19 @@ fn blobs_are_wanted_until_none_is_missing() {
 fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     let mut bench = Bench::new();
     bench.said(signed());
-    let digest = Digest::of(b"large");
-    bench.input(Input::Surveyed(vec![digest]));
-    let (holder, address) = (policy().own, ([10, 0, 0, 1], 1).into());
-    let elsewhere = || WorkMessage::Elsewhere { blobs: vec![digest], holder, address };
-    let fetch = || Effect::Fetch { blobs: vec![digest], holder, address };
-    let want = || Effect::Send(WorkMessage::Want(vec![digest]));
-    assert_eq!(bench.said(elsewhere()), [fetch()]);
+    let blob = |number| vec![Digest([number; 32])];
+    bench.input(Input::Surveyed([1, 2, 3].map(blob).concat()));
+    let (holder, ticket) = (policy().own, Ticket::default);
+    let elsewhere = |number| WorkMessage::Elsewhere { blobs: blob(number), holder, ticket: ticket() };
+    let fetch = |number| Effect::Fetch { blobs: blob(number), holder, ticket: ticket() };
+    let want = |number| Effect::Send(WorkMessage::Want(blob(number)));
+    assert_eq!(bench.said(elsewhere(1)), [fetch(1)]);
     // The client has no deadline meanwhile: the fetcher has its own.
     assert_eq!(bench.pass(Duration::from_secs(1000)), []);
     // At most two fetches at a time.
-    assert_eq!(bench.said(elsewhere()), [fetch()]);
-    assert_eq!(bench.said(elsewhere()), [want()]);
-    let missing = vec![digest];
-    assert_eq!(bench.input(Input::Fetched { left: 1, missing }), [want()]);
+    assert_eq!(bench.said(elsewhere(2)), [fetch(2)]);
+    assert_eq!(bench.said(elsewhere(3)), [want(3)]);
+    assert_eq!(bench.input(Input::Fetched { left: 1, missing: blob(1) }), [want(1)]);
     assert_eq!(bench.input(Input::Fetched { left: 1, missing: Vec::new() }), []);
     // From here on, the client has a deadline again from one pack to the next.
     bench.said(WorkMessage::Pack(pack()));
@@ -184,11 +184,11 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
 }
 
 #[test]
-fn a_peer_that_fetches_blobs_is_not_a_client() {
-    let digests = vec![Digest::of(b"large")];
-    let effects = Bench::new().said(WorkMessage::Fetch(digests.clone()));
-    assert!(matches!(&effects[..], [Effect::Serve(blobs), Effect::Over(_)] if *blobs == digests));
-    assert!(refused(&Bench::working().said(WorkMessage::Fetch(digests))).contains("may not fetch"));
+fn nobody_fetches_blobs_in_its_own_turn() {
+    for mut bench in [Bench::new(), Bench::working()] {
+        let fetch = WorkMessage::Fetch { blobs: vec![Digest::of(b"large")], ticket: Ticket::default() };
+        assert!(refused(&bench.said(fetch)).contains("only with a ticket"));
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use flotilla_messages::Place;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
+use flotilla_messages::ticket::Ticket;
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};
@@ -253,13 +254,13 @@ impl PeerProxy {
 
     /// Requests the sources of large blobs from the exchange.
     fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
-        let Some((key, _)) = self.peer else { return };
+        let Some((key, job)) = self.peer else { return };
         if digests.is_empty() {
             return;
         }
         let own = context.address().recipient();
         self.job.askers.borrow_mut().insert(self.executor, own);
-        let holder = Holder { key, address: self.target.address };
+        let holder = Holder { key, job };
         let grants = self.job.exchange.borrow_mut().asks(self.executor, holder, digests);
         self.grant(grants);
         context.run_later(EXCHANGE_TIMEOUT, |this, _| {
@@ -364,8 +365,8 @@ impl CoreActor for PeerProxy {
                 self.send(message);
             }
             Effect::Join { credit } => {
-                if let Some((key, _)) = self.peer {
-                    let holder = Holder { key, address: self.target.address };
+                if let Some((key, job)) = self.peer {
+                    let holder = Holder { key, job };
                     let grants = self.job.exchange.borrow_mut().ready(self.executor, holder);
                     self.grant(grants);
                 }
@@ -476,12 +477,14 @@ impl Handler<Granted> for PeerProxy {
         match grant {
             _ if self.core.is_over() => {}
             Grant::Own(digests) => self.send_own(digests, context),
-            Grant::Elsewhere(digests, Holder { key, address }) => {
+            Grant::Elsewhere(digests, Holder { key, job }) => {
+                let Some(fetcher) = self.key() else { return };
+                let ticket = Ticket::issue(self.job.identity.signing_key(), &job, fetcher);
                 let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
                 self.input(Input::Fetches(bytes), context);
                 for blobs in digests.chunks(MOST_FETCHED) {
                     let blobs = blobs.to_vec();
-                    self.send(WorkMessage::Elsewhere { blobs, holder: key, address });
+                    self.send(WorkMessage::Elsewhere { blobs, holder: key, ticket: ticket.clone() });
                 }
             }
         }

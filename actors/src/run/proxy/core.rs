@@ -499,7 +499,7 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Withdraw(_) => "Withdraw",
         WorkMessage::News(_) => "News",
         WorkMessage::Elsewhere { .. } => "Elsewhere",
-        WorkMessage::Fetch(_) => "Fetch",
+        WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
         WorkMessage::Refused { .. } => "Refused",
     }

@@ -7,26 +7,24 @@
 //! it from this machine. So does a peer that has waited too long.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 
 use crate::execution::executor::ExecutorId;
-use crate::kit::is_link_local;
 
 /// Minimum size of a blob that peers fetch from each other, in bytes: a connection of its own costs some round trips.
 pub const LARGE: u64 = 1 << 20;
 /// Maximum number of peers that one peer serves at a time.
 const MOST_AT_ONE: usize = 3;
 
-/// A peer that has blobs, as others reach it.
+/// A peer that has blobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder {
     /// The peer's key.
     pub key: Fingerprint,
-    /// The peer's Work port.
-    pub address: SocketAddr,
+    /// The exporter value of the link to the peer, by which tickets name the job there.
+    pub job: [u8; 32],
 }
 
 /// The source of some blobs.
@@ -139,7 +137,7 @@ impl Exchange {
             let from = holder.filter(|(served, _)| *served < MOST_AT_ONE).map(|(_, holder)| holder);
             let stand = match (holder, from) {
                 (_, Some(holder)) => SourceState::From(holder),
-                // No reachable peer has the blob, and none is getting it.
+                // No peer has the blob, and none is getting it.
                 (None, None) if underway.insert(digest) => SourceState::Own,
                 _ => continue,
             };
@@ -158,18 +156,9 @@ impl Exchange {
         given.into_iter().map(grant).collect()
     }
 
-    /// Returns the peer that has all blobs, can be reached by `asker` and serves the fewest others, with the number of
-    /// peers it serves.
+    /// Returns the peer besides `asker` that has all blobs and serves the fewest others, with the number that it serves.
     fn least_busy(&self, asker: ExecutorId) -> Option<(usize, ExecutorId)> {
-        let local = self.peers.get(&asker)?.holder.address.ip().is_loopback();
-        let holds = self.peers.iter().filter(|(number, peer)| {
-            // A loopback address points to the asker's own machine, and a link-local one is of no use without the number
-            // of the asker's interface. They are right only if the asker is on this machine, too.
-            let address = &peer.holder.address;
-            **number != asker
-                && peer.complete
-                && (local || !(address.ip().is_loopback() || is_link_local(address)))
-        });
+        let holds = self.peers.iter().filter(|(number, peer)| **number != asker && peer.complete);
         holds.map(|(number, _)| (self.served_by(*number), *number)).min()
     }
 
@@ -189,7 +178,7 @@ mod tests {
     use super::*;
 
     fn holder(number: u32) -> Holder {
-        Holder { key: Fingerprint([number as u8; 32]), address: ([10, 0, 0, number as u8], 9992).into() }
+        Holder { key: Fingerprint([number as u8; 32]), job: [0; 32] }
     }
 
     fn digest(number: u8) -> Digest {
@@ -261,18 +250,6 @@ mod tests {
         assert_eq!(exchange.impatient(ExecutorId(2)), Some(own(2).1));
         assert_eq!(exchange.impatient(ExecutorId(2)), None);
         assert_eq!(exchange.impatient(ExecutorId(9)), None);
-    }
-
-    #[test]
-    fn a_loopback_address_is_announced_only_on_this_machine() {
-        let mut exchange = Exchange::default();
-        let here = Holder { address: ([127, 0, 0, 1], 9992).into(), ..holder(1) };
-        exchange.asks(ExecutorId(1), here, &[digest(1)]);
-        exchange.ready(ExecutorId(1), here);
-        assert_eq!(asks(&mut exchange, 2, 1), [own(2)]);
-        let also_here = Holder { key: holder(3).key, ..here };
-        let grants = exchange.asks(ExecutorId(3), also_here, &[digest(1)]);
-        assert_eq!(grants, [(ExecutorId(3), Grant::Elsewhere(vec![digest(1)], here))]);
     }
 
     proptest! {
