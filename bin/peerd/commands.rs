@@ -54,6 +54,7 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
         Command::Approve(args) => trusting::approve(home, &args.key),
         Command::Revoke(args) => trusting::revoke(home, &args.key),
+        Command::Rotate => rotate(home),
         Command::Peers(args) => trusting::show_peers(home, &args),
         Command::Pair(args) => pair::pair(home, args.host.as_deref()),
         Command::Status(args) => trusting::show_status(home, &args),
@@ -78,6 +79,25 @@ fn set_up(home: &Home) -> Result<(Identity, bool), CommandError> {
     let set_up = home.setup()?;
     home.write_new(config::NAME, CONFIGURATION)?;
     Ok(set_up)
+}
+
+/// Replaces the identity. A daemon is not restarted for it: its options, or its service, are not known here.
+fn rotate(home: &Home) -> Result<(), CommandError> {
+    home.identity()?;
+    let lock = home.lock()?;
+    if let Some(pid) = home.running(&lock)? {
+        return Err(CommandError::KeyInUse(pid));
+    }
+    let handover = home.rotate(&lock)?;
+    let (old, new) = (handover.old(), handover.successor());
+    print(&format!(
+        "old key: {old}\nnew key: {new}\n\
+         Run `peerd start`: the peers that it finds will trust the new key instead of the old one.\n\
+         If the old key was stolen, also run this on the machines that approved it:\n  \
+         peerd approve {}\n  peerd revoke {}\n",
+        new.short(),
+        old.short()
+    ))
 }
 
 /// Starts the daemon, unless it runs already. On a new machine, the home is set up first.

@@ -44,7 +44,7 @@ fuzz_target!(|input: &[u8]| {
     let domain = DOMAINS[usize::from(body[VERSION_AT]) - 1];
     issuer.verify_strict(&[domain, body].concat(), &signature).expect("opened, and not signed");
     assert_eq!(datagram.fingerprint, Fingerprint::of(&issuer));
-    assert!(Datagram::names(&bytes, &issuer));
+    assert!(Datagram::names(&bytes, &issuer, datagram.presence.boot));
     let Presence { interval, protocol, work_port, status_port, unicast_port, .. } = datagram.presence;
     assert!((5..=300).contains(&interval) && protocol.0 <= protocol.1);
     assert!(work_port != 0 && status_port != 0 && unicast_port != 0);

@@ -189,10 +189,11 @@ impl Datagram {
         Ok(Self { issuer, fingerprint: Fingerprint::of(&key), kind, presence })
     }
 
-    /// Whether these bytes name `key` as their issuer. Cheap, since no signature is verified: used to drop this
-    /// machine's own datagrams, which every multicast group delivers back.
-    pub fn names(bytes: &[u8], key: &VerifyingKey) -> bool {
-        bytes.get(KEY_AT..KEY_AT + KEY_SIZE) == Some(key.as_bytes().as_slice())
+    /// Whether these bytes name `key` as their issuer, and this boot. Cheap, since no signature is verified: used to
+    /// drop this daemon's own datagrams, which every multicast group delivers back.
+    pub fn names(bytes: &[u8], key: &VerifyingKey, boot: u64) -> bool {
+        let after_key = bytes.get(KEY_AT..).and_then(|rest| rest.strip_prefix(key.as_bytes()));
+        after_key.is_some_and(|rest| rest.starts_with(&boot.to_be_bytes()))
     }
 }
 
@@ -317,8 +318,9 @@ mod tests {
             assert_eq!((datagram.kind, datagram.presence), (kind, presence));
             assert_eq!(datagram.issuer, key(1).verifying_key().to_bytes());
             assert_eq!(datagram.fingerprint, Fingerprint::of(&key(1).verifying_key()));
-            assert!(Datagram::names(&bytes, &key(1).verifying_key()));
-            assert!(!Datagram::names(&bytes, &key(2).verifying_key()));
+            assert!(Datagram::names(&bytes, &key(1).verifying_key(), presence.boot));
+            assert!(!Datagram::names(&bytes, &key(1).verifying_key(), presence.boot ^ 1));
+            assert!(!Datagram::names(&bytes, &key(2).verifying_key(), presence.boot));
         }
     }
 

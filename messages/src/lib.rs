@@ -13,6 +13,7 @@
 //! | [`denial`] | signs in an output that a test ran into the confinement of a peer |
 //! | [`fingerprint`] | public keys: their encoding, their fingerprints, and how a prefix is resolved |
 //! | [`statement`] | which keys a key approves, signed |
+//! | [`handover`] | that a new key replaces an old one, signed by both |
 //! | [`mod@judge`] | from output to outcome, one file per kind of judge |
 //! | [`event`] | the one event type that feeds every reporter |
 //! | [`header`] | what a run is about to do |
@@ -46,6 +47,7 @@ pub mod event;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod for_tests;
+pub mod handover;
 pub mod hash;
 pub mod header;
 pub mod inputs;

@@ -124,7 +124,7 @@ fn forget(cluster: &Cluster, digest: &Digest) {
 }
 
 #[actix_rt::test]
-async fn a_blob_comes_from_a_peer_as_long_as_it_works_for_the_client() {
+async fn a_blob_comes_from_a_peer_as_long_as_the_job_there_lasts() {
     let cluster = three(true).await;
     let shipped = files();
     let mut working = connect(&cluster, HOLDER).await;
@@ -133,12 +133,13 @@ async fn a_blob_comes_from_a_peer_as_long_as_it_works_for_the_client() {
     // It is the client's turn at the holder, and the peer has to fetch beside that.
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromThere);
     working.done().await;
-    forget(&cluster, &shipped.2);
-    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     // The peer does not count as a client that others would have to wait for.
     let mut next = connect(&cluster, HOLDER).await;
     next.ready(&shipped.0).await;
     assert_eq!(next.wanted, 0);
+    // The ticket is for a job that is over.
+    forget(&cluster, &shipped.2);
+    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     cluster.end().await;
 }
 

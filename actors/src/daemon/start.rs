@@ -123,7 +123,7 @@ impl Daemon {
         // The contexts come first, because these actors need one another's addresses.
         let actors = Contexts::default();
         let open = Open::default();
-        let ports = ListenerPorts::new(&settings, &open, extent).open_all(home, &tls, &actors).await?;
+        let ports = ListenerPorts::new(&settings, &open, boot, extent).open_all(home, &tls, &actors).await?;
         let mut addresses = ports.addresses();
         let Contexts { registry, status, local, work, pairing } = actors;
 
@@ -432,14 +432,15 @@ struct ListenerPorts<'a> {
     open: &'a Open,
     records: LinkRecords,
     quotas: PortQuotas,
+    boot: u64,
     /// How well tests are confined; only clients learn that.
     extent: Option<Extent>,
 }
 
 impl<'a> ListenerPorts<'a> {
-    fn new(settings: &'a Settings, open: &'a Open, extent: Option<Extent>) -> Self {
+    fn new(settings: &'a Settings, open: &'a Open, boot: u64, extent: Option<Extent>) -> Self {
         let quotas = PortQuotas::afford(settings.quotas, settings.jobs);
-        Self { settings, open, records: LinkRecords::default(), quotas, extent }
+        Self { settings, open, records: LinkRecords::default(), quotas, boot, extent }
     }
 
     async fn open_all(&self, home: &Home, tls: &PortTls, actors: &Contexts) -> Result<OpenPorts, StartError> {
@@ -495,7 +496,7 @@ impl<'a> ListenerPorts<'a> {
     fn settings(&self, limits: Limits) -> Rc<link::Settings> {
         let Settings { versions, timing, jobs, .. } = *self.settings;
         let name = self.settings.name.clone();
-        let hello = Hello { versions, name, ..Hello::of_this_build(jobs.into()) };
+        let hello = Hello { versions, name, boot: Some(self.boot), ..Hello::of_this_build(jobs.into()) };
         let (open, records) = (self.open.clone(), self.records.clone());
         Rc::new(link::Settings { timing, limits, open, records, ..link::Settings::new(hello) })
     }

@@ -20,31 +20,25 @@ pub struct Closure {
 }
 
 impl Closure {
-    /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. Keys for which `shut` is
-    /// true are neither reached nor passed through. Stops at `most` keys; the nearest keys are always among them.
+    /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. An approval reaches the key
+    /// that it `stands_for`, if any. Stops at `most` keys; the nearest keys are always among them.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,
-        is_excluded: impl Fn(&Fingerprint) -> bool,
+        stands_for: impl Fn(&Fingerprint) -> Option<Fingerprint>,
         depth: u32,
         most: usize,
     ) -> Self {
         let mut closure = Self::default();
         let mut level: BTreeSet<Fingerprint> = BTreeSet::new();
         for root in roots {
-            closure.step(root, Step { through: None, depth: 1 }, &is_excluded, most, &mut level);
+            closure.step(root, Step { through: None, depth: 1 }, &stands_for, most, &mut level);
         }
         for depth in 2..=depth {
             let mut next = BTreeSet::new();
             for through in &level {
                 for key in approvals(through).unwrap_or_default() {
-                    closure.step(
-                        *key,
-                        Step { through: Some(*through), depth },
-                        &is_excluded,
-                        most,
-                        &mut next,
-                    );
+                    closure.step(*key, Step { through: Some(*through), depth }, &stands_for, most, &mut next);
                 }
             }
             if next.is_empty() {
@@ -59,11 +53,14 @@ impl Closure {
         &mut self,
         key: Fingerprint,
         step: Step,
-        is_excluded: impl Fn(&Fingerprint) -> bool,
+        stands_for: impl Fn(&Fingerprint) -> Option<Fingerprint>,
         most: usize,
         level: &mut BTreeSet<Fingerprint>,
     ) {
-        if self.steps.len() < most && !self.steps.contains_key(&key) && !is_excluded(&key) {
+        if self.steps.len() < most
+            && let Some(key) = stands_for(&key)
+            && !self.steps.contains_key(&key)
+        {
             self.steps.insert(key, step);
             level.insert(key);
         }
@@ -117,7 +114,7 @@ mod tests {
         Closure::reach(
             [key(1)].into_iter(),
             |key| edges.get(key).map(Vec::as_slice),
-            |k| is_excluded.iter().any(|n| key(*n) == *k),
+            |k| is_excluded.iter().all(|n| key(*n) != *k).then_some(*k),
             depth,
             most,
         )

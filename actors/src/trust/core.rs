@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
+use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{LIFETIME, MOST_APPROVALS, SKEW, SignedStatement, Statement};
 
 use super::closure::Closure;
-use super::obstacle::Obstacle;
+use super::effect::{Effect, TrustRecord};
 use super::refusal::Refusal;
+use super::successors::Successors;
 
 /// How often this machine's statement is renewed, in seconds: daily, so that six renewals in a row may fail.
 pub const RENEWAL: u64 = 24 * 60 * 60;
@@ -58,6 +60,10 @@ pub struct State {
     pub barred: Vec<Fingerprint>,
     /// The latest statement of each issuer, including this machine's own and expired ones.
     pub statements: Vec<SignedStatement>,
+    /// The handovers that were received.
+    pub handovers: Vec<Handover>,
+    /// The handovers that lead to this machine's key, the oldest first.
+    pub lineage: Vec<Handover>,
 }
 
 /// An input of the core.
@@ -77,6 +83,13 @@ pub enum Input {
         from: Option<Fingerprint>,
         /// The received statement.
         statement: SignedStatement,
+    },
+    /// A handover was received.
+    Handover {
+        /// The key whose link it came over, trusted or not.
+        from: Fingerprint,
+        /// The received handover.
+        handover: Handover,
     },
     /// Someone claims that this key's current statement has this serial. Only a hint.
     Announced {
@@ -98,73 +111,6 @@ pub enum Input {
     LinkDown(Fingerprint),
 }
 
-/// One change of the state on disk. Replaying all of them restores the state.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TrustRecord {
-    /// This key is approved here.
-    Approval(VerifyingKey),
-    /// This key is no longer approved here.
-    NoApproval(Fingerprint),
-    /// This key is barred here.
-    Bar(Fingerprint),
-    /// This key is no longer barred here.
-    NoBar(Fingerprint),
-    /// This is the latest statement of its issuer.
-    Statement(SignedStatement),
-    /// This issuer's statement no longer needs to be kept.
-    NoStatement(Fingerprint),
-}
-
-/// A decision of the core. Effects must be performed in the order in which they are given.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// Sign this statement, store it, then send it over all live links. If it cannot be stored, it must not be sent.
-    Publish(Statement),
-    /// Change the state on disk.
-    Store(TrustRecord),
-    /// This key is trusted from now on.
-    Trust {
-        /// The key that is now trusted.
-        key: Fingerprint,
-        /// The chain that leads to the key: a key approved here first, the key itself last.
-        chain: Vec<Fingerprint>,
-    },
-    /// This key is no longer trusted.
-    Distrust {
-        /// The key that lost trust.
-        key: Fingerprint,
-        /// Why the key is not trusted.
-        reason: Obstacle,
-    },
-    /// Close the links to this key.
-    Close {
-        /// The key whose links must close.
-        key: Fingerprint,
-        /// Why the key is not trusted.
-        reason: Obstacle,
-    },
-    /// Send this statement to these peers, which have live links.
-    Push {
-        /// The keys of the receivers.
-        to: Vec<Fingerprint>,
-        /// The signed statement.
-        statement: SignedStatement,
-    },
-    /// Send this machine's statement and [`Core::serials`] to this peer.
-    Introduce(Fingerprint),
-    /// Request this key's statement.
-    Fetch {
-        /// The key that issues the statement.
-        issuer: Fingerprint,
-        /// The peer to send the request to; `None` for any peer.
-        from: Option<Fingerprint>,
-    },
-    /// A key that is not trusted here trusts this machine.
-    TrustedBy(Fingerprint),
-    /// An input was not accepted; to be logged, or reported to the sender of the command.
-    Refused(Refusal),
-}
-
 /// The state machine of one machine's trust.
 #[derive(Debug)]
 pub struct Core {
@@ -177,6 +123,10 @@ pub struct Core {
     pub(super) statements: BTreeMap<Fingerprint, SignedStatement>,
     /// Statements of untrusted keys that trust this machine; each of them approves this machine's key.
     pub(super) strangers: BTreeMap<Fingerprint, SignedStatement>,
+    pub(super) successors: Successors,
+    pub(super) lineage: Vec<Handover>,
+    /// The replaced keys that approvals lead to, with their depth; computed together with `trusted`.
+    pub(super) replaced: BTreeMap<Fingerprint, u32>,
     /// This machine's latest statement.
     issued: Option<Statement>,
     /// The highest serial seen on a statement of this machine's key.
@@ -184,7 +134,7 @@ pub struct Core {
     live: BTreeSet<Fingerprint>,
     pub(super) trusted: Closure,
     /// When `apply_changes` last ran, in seconds since 1970; `None` if something has changed since.
-    applied_at: Option<u64>,
+    pub(super) applied_at: Option<u64>,
 }
 
 impl Core {
@@ -200,6 +150,9 @@ impl Core {
             barred: state.barred.into_iter().collect(),
             statements: BTreeMap::new(),
             strangers: BTreeMap::new(),
+            successors: Successors::default(),
+            lineage: state.lineage.clone(),
+            replaced: BTreeMap::new(),
             issued: None,
             serial: 0,
             live: BTreeSet::new(),
@@ -208,6 +161,9 @@ impl Core {
         };
         core.approvals.remove(&own_fingerprint);
         core.barred.remove(&own_fingerprint);
+        for handover in state.lineage.into_iter().chain(state.handovers) {
+            core.successors.insert(handover);
+        }
         for statement in state.statements {
             let (issuer, serial) = (statement.issuer(), statement.content().serial);
             if issuer == own_fingerprint {
@@ -234,6 +190,10 @@ impl Core {
                 Ok(())
             }
             Input::Statement { from, statement } => self.statement(now, from, statement, effects),
+            Input::Handover { from, handover } => {
+                self.handover(from, handover, effects);
+                Ok(())
+            }
             Input::Announced { issuer, serial } => {
                 self.fetch_newer(issuer, serial, None, effects);
                 Ok(())
@@ -260,6 +220,7 @@ impl Core {
     /// that were trusted before are not reported as newly trusted.
     pub fn compute_trusted(&mut self, now: u64) {
         self.trusted = self.closure(now, self.policy.limit());
+        self.replaced = self.replaced_in_reach(now);
     }
 
     /// Whether this key is trusted, as of the last input.
@@ -321,6 +282,9 @@ impl Core {
         if key.is_weak() {
             return Err(Refusal::WeakKey(name));
         }
+        if let Some(how) = self.withdrawal(&name) {
+            return Err(Refusal::Withdrawn { key: name, how });
+        }
         if !self.approvals.contains_key(&name) {
             if self.approvals.len() >= MOST_APPROVALS {
                 return Err(Refusal::TooManyApprovals);
@@ -366,6 +330,9 @@ impl Core {
         }
         if self.barred.contains(&issuer) {
             return Err(Refusal::Barred(issuer));
+        }
+        if let Some(how) = self.withdrawal(&issuer) {
+            return Err(Refusal::Withdrawn { key: issuer, how });
         }
         statement.check_time(now).map_err(Refusal::Time)?;
         let held = self.statements.get(&issuer).or_else(|| self.strangers.get(&issuer));
@@ -497,6 +464,7 @@ impl Core {
                 self.keep(statement, effects);
             }
         }
+        self.replaced = self.replaced_in_reach(now);
         let lost: Vec<_> = before.keys().copied().filter(|key| !self.trusted.contains(key)).collect();
         let whole = if lost.is_empty() { Closure::default() } else { self.whole(now) };
         for key in &lost {
@@ -521,19 +489,22 @@ impl Core {
     pub(super) fn closure(&self, now: u64, depth: u32) -> Closure {
         Closure::reach(
             self.approvals.keys().copied(),
-            |issuer| {
-                let statement =
-                    self.statements.get(issuer).filter(|statement| statement.check_time(now).is_ok());
-                statement.map(|statement| statement.content().approvals.as_slice())
-            },
-            |key| *key == self.own_fingerprint || self.barred.contains(key),
+            |issuer| self.approved_by(now, issuer),
+            |key| self.stands_for(key),
             depth,
             MOST_TRUSTED,
         )
     }
 
+    /// Returns the approvals in this issuer's statement, if it is valid at `now`.
+    pub(super) fn approved_by(&self, now: u64, issuer: &Fingerprint) -> Option<&[Fingerprint]> {
+        let statement = self.statements.get(issuer).filter(|statement| statement.check_time(now).is_ok())?;
+        Some(&statement.content().approvals)
+    }
+
+    /// Returns the approvals to publish. That of a key whose successor was revoked here is withdrawn too.
     fn own_approvals(&self) -> impl Iterator<Item = Fingerprint> {
-        self.approvals.keys().copied().filter(|key| !self.barred.contains(key))
+        self.approvals.keys().copied().filter(|key| self.stands_for(key).is_some())
     }
 
     fn publish_is_due(&self, now: u64) -> bool {

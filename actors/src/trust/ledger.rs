@@ -4,7 +4,8 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
 
-use super::core::{Core, Effect, Input, Policy, TrustRecord};
+use super::core::{Core, Input, Policy};
+use super::effect::{Effect, TrustRecord};
 use crate::trust::identity::{Contents, Home, HomeError, Identity};
 
 /// A machine's trust, with every change written to disk. The holder must keep others from changing the directory in the
@@ -158,6 +159,7 @@ fn file(record: &TrustRecord) -> (u8, Fingerprint) {
         TrustRecord::Bar(key) | TrustRecord::NoBar(key) => (1, *key),
         TrustRecord::Statement(statement) => (2, statement.issuer()),
         TrustRecord::NoStatement(issuer) => (2, *issuer),
+        TrustRecord::Handovers(old, _) => (3, *old),
     }
 }
 

@@ -10,6 +10,9 @@
 //! | [`identity`] | this machine's key, and its state on disk |
 //! | `trusted_keys` | [`TrustedKeys`]: the set of keys that links check |
 //! | `core` | the decisions: a state machine without clock, file, socket or actor |
+//! | `effect` | what the core decides |
+//! | `successors` | which keys were replaced, and why a thief gains nothing by replacing one |
+//! | `rotation` | which handovers the core keeps |
 //! | `closure` | reachability, with chains |
 //! | `obstacle` | why a key is not trusted |
 //! | `refusal` | why an input was not accepted |
@@ -24,17 +27,23 @@
 
 mod closure;
 mod core;
+mod effect;
 pub mod identity;
 mod ledger;
 mod obstacle;
 mod refusal;
+mod rotation;
+#[cfg(test)]
+mod rotation_tests;
 #[cfg(test)]
 mod simulation;
 mod standing;
 mod store;
+mod successors;
 mod trusted_keys;
 
-pub use core::{Core, Effect, Input, MOST_STRANGERS, MOST_TRUSTED, Policy, RENEWAL, State, TrustRecord};
+pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, Policy, RENEWAL, State};
+pub use effect::{Effect, TrustRecord};
 pub use ledger::{Handled, Ledger};
 pub use obstacle::Obstacle;
 pub use refusal::Refusal;

@@ -9,6 +9,12 @@ use flotilla_messages::Fingerprint;
 pub enum Obstacle {
     /// The key was revoked here.
     Barred,
+    /// The key has handed over to this one.
+    Replaced(Fingerprint),
+    /// The key has handed over to both of these.
+    ReplacedTwice([Fingerprint; 2]),
+    /// The key is one of two successors of this key.
+    Disputed(Fingerprint),
     /// The key is reached only by a chain, and chains are off.
     ChainsOff,
     /// The key is reached only by a chain that is too long.
@@ -28,6 +34,11 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Barred => f.write_str("revoked"),
+            Self::Replaced(new) => write!(f, "replaced by {}", new.short()),
+            Self::ReplacedTwice([one, other]) => {
+                write!(f, "replaced by both {} and {}, so it was copied", one.short(), other.short())
+            }
+            Self::Disputed(old) => write!(f, "one of two keys that claim to replace {}", old.short()),
             Self::ChainsOff => f.write_str("approved only by a trusted key, and trust.transitive is off"),
             Self::TooDeep { keys, limit } => {
                 write!(f, "its chain of approvals has {keys} keys, and the limit is {limit}")

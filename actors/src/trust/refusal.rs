@@ -3,6 +3,8 @@
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::{MOST_APPROVALS, StatementError};
 
+use super::obstacle::Obstacle;
+
 /// Why a command or a peer's message was not accepted. The input has no effect, with these exceptions:
 /// [`Stranger`](Self::Stranger) may drop an earlier statement of the issuer, [`OwnKeyElsewhere`](Self::OwnKeyElsewhere)
 /// raises this machine's serial, and [`NoSerialLeft`](Self::NoSerialLeft) prevents only the publication of a change.
@@ -23,6 +25,14 @@ pub enum Refusal {
     /// The issuer was revoked here.
     #[error("{0} was revoked here; its statement is ignored")]
     Barred(Fingerprint),
+    /// The key has signed a handover: it can neither be approved nor approve others.
+    #[error("{key} is no longer valid: it was {how}")]
+    Withdrawn {
+        /// The old key.
+        key: Fingerprint,
+        /// What has replaced it.
+        how: Obstacle,
+    },
     /// The statement has expired or is not valid yet.
     #[error(transparent)]
     Time(StatementError),

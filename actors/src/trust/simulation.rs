@@ -4,43 +4,46 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
+use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{LIFETIME, SKEW, SignedStatement, Statement, StatementError};
 use proptest::prelude::*;
 
-use super::core::{Core, Effect, Input, MOST_STRANGERS, Policy, RENEWAL, State, TrustRecord};
+use super::core::{Core, Input, MOST_STRANGERS, Policy, RENEWAL, State};
+use super::effect::{Effect, TrustRecord};
 use super::obstacle::Obstacle;
 use super::refusal::Refusal;
 
-const NOW: u64 = 1_700_000_000;
+pub(super) const NOW: u64 = 1_700_000_000;
 const HOUR: u64 = 60 * 60;
 
-fn secret(n: u8) -> SigningKey {
+pub(super) fn secret(n: u8) -> SigningKey {
     SigningKey::from_bytes(&[n + 1; 32])
 }
 
-fn name(n: u8) -> Fingerprint {
+pub(super) fn name(n: u8) -> Fingerprint {
     Fingerprint::of(&secret(n).verifying_key())
 }
 
-fn says(n: u8, serial: u64, issued: u64, approvals: &[u8]) -> SignedStatement {
+pub(super) fn says(n: u8, serial: u64, issued: u64, approvals: &[u8]) -> SignedStatement {
     let approvals = approvals.iter().map(|n| name(*n));
     Statement::new(secret(n).verifying_key(), serial, issued, approvals).sign(&secret(n)).unwrap()
 }
 
 /// The core of key 0, with a disk that never fails.
-struct Host {
-    core: Core,
+pub(super) struct Host {
+    pub(super) core: Core,
     policy: Policy,
     approvals: BTreeMap<Fingerprint, ed25519_dalek::VerifyingKey>,
     barred: BTreeSet<Fingerprint>,
     statements: BTreeMap<Fingerprint, SignedStatement>,
+    handovers: BTreeMap<Fingerprint, Vec<Handover>>,
     /// The trusted keys, as reported by [`Effect::Trust`] and [`Effect::Distrust`].
     told: BTreeSet<Fingerprint>,
     live: BTreeSet<Fingerprint>,
 }
 
 impl Host {
-    fn new(policy: Policy) -> Self {
+    pub(super) fn new(policy: Policy) -> Self {
         let core = Core::new(secret(0).verifying_key(), policy, State::default());
         let mut host = Self {
             core,
@@ -48,6 +51,7 @@ impl Host {
             approvals: BTreeMap::new(),
             barred: BTreeSet::new(),
             statements: BTreeMap::new(),
+            handovers: BTreeMap::new(),
             told: BTreeSet::new(),
             live: BTreeSet::new(),
         };
@@ -56,7 +60,7 @@ impl Host {
     }
 
     /// A host that approves 1, which approves 2, which approves 3.
-    fn with_chain() -> Self {
+    pub(super) fn with_chain() -> Self {
         let mut host = Self::new(Policy::default());
         host.hear(NOW, Input::Approve(secret(1).verifying_key()));
         host.statement(NOW, says(1, 1, NOW, &[2]));
@@ -64,11 +68,11 @@ impl Host {
         host
     }
 
-    fn statement(&mut self, now: u64, statement: SignedStatement) -> Vec<Effect> {
+    pub(super) fn statement(&mut self, now: u64, statement: SignedStatement) -> Vec<Effect> {
         self.hear(now, Input::Statement { from: None, statement })
     }
 
-    fn hear(&mut self, now: u64, input: Input) -> Vec<Effect> {
+    pub(super) fn hear(&mut self, now: u64, input: Input) -> Vec<Effect> {
         if let Input::LinkDown(key) = &input {
             self.live.remove(key);
         }
@@ -87,6 +91,9 @@ impl Host {
                 Effect::Store(TrustRecord::NoApproval(key)) => assert!(self.approvals.remove(&key).is_some()),
                 Effect::Store(TrustRecord::Bar(key)) => assert!(self.barred.insert(key)),
                 Effect::Store(TrustRecord::NoBar(key)) => assert!(self.barred.remove(&key)),
+                Effect::Store(TrustRecord::Handovers(old, handovers)) => {
+                    self.handovers.insert(old, handovers);
+                }
                 Effect::Trust { key, chain } => {
                     assert_eq!(chain.last(), Some(&key));
                     assert!(self.told.insert(key));
@@ -97,7 +104,7 @@ impl Host {
                     self.live.remove(&key);
                 }
                 Effect::Push { to, .. } => assert!(to.iter().all(|key| self.live.contains(key))),
-                Effect::Fetch { .. } | Effect::TrustedBy(_) | Effect::Refused(_) => {}
+                Effect::Fetch { .. } | Effect::Spread(_) | Effect::TrustedBy(_) | Effect::Refused(_) => {}
             }
         }
         effects
@@ -108,21 +115,23 @@ impl Host {
         assert!(before.is_none_or(|before| before.content().serial < statement.content().serial));
     }
 
-    fn trusted(&self) -> Vec<u8> {
+    pub(super) fn trusted(&self) -> Vec<u8> {
         (0..8).filter(|n| self.core.trusts(&name(*n))).collect()
     }
 
     /// Returns the state that a restart reads from disk.
-    fn state(&self) -> State {
+    pub(super) fn state(&self) -> State {
         State {
             approvals: self.approvals.values().copied().collect(),
             barred: self.barred.iter().copied().collect(),
             statements: self.statements.values().cloned().collect(),
+            handovers: self.handovers.values().flatten().cloned().collect(),
+            lineage: Vec::new(),
         }
     }
 }
 
-fn refusals(effects: &[Effect]) -> Vec<&Refusal> {
+pub(super) fn refusals(effects: &[Effect]) -> Vec<&Refusal> {
     effects
         .iter()
         .filter_map(|effect| if let Effect::Refused(refusal) = effect { Some(refusal) } else { None })

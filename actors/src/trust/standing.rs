@@ -54,6 +54,9 @@ impl Core {
         if self.barred.contains(key) {
             return Obstacle::Barred;
         }
+        if let Some(obstacle) = self.withdrawal(key).or_else(|| self.dispute(key)) {
+            return obstacle;
+        }
         if let Some(keys) = whole.depth(key) {
             let limit = self.policy.limit();
             return if self.policy.transitive {
@@ -74,16 +77,17 @@ impl Core {
     fn backwards(&self, now: u64) -> Closure {
         let mut approvers: BTreeMap<Fingerprint, Vec<Fingerprint>> = BTreeMap::new();
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
-            if statement.check_time(now).is_ok() {
-                for approved in &statement.content().approvals {
-                    approvers.entry(*approved).or_default().push(*issuer);
+            if statement.check_time(now).is_ok() && !self.successors.is_replaced(issuer) {
+                let approvals = statement.content().approvals.iter();
+                for approved in approvals.filter_map(|key| self.successors.current(*key, |_| false)) {
+                    approvers.entry(approved).or_default().push(*issuer);
                 }
             }
         }
         Closure::reach(
             approvers.get(&self.own_fingerprint).into_iter().flatten().copied(),
             |key| approvers.get(key).map(Vec::as_slice),
-            |key| *key == self.own_fingerprint,
+            |key| (*key != self.own_fingerprint).then_some(*key),
             self.policy.limit(),
             MOST_TRUSTED,
         )

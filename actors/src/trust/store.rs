@@ -7,12 +7,14 @@ use actix::{Actor, ActorContext, Context, Handler, Message, MessageResult, Recip
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::key_of_bytes;
+use flotilla_messages::handover::{BadHandover, HANDOVER_SIZE, Handover};
 use flotilla_messages::port::local::Consequence;
 use flotilla_messages::port::status::{MOST_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
 use serde_bytes::ByteBuf;
 
-use super::core::{Effect, Input, MOST_TRUSTED};
+use super::core::{Input, MOST_TRUSTED};
+use super::effect::Effect;
 use super::ledger::{Handled, Ledger};
 use super::obstacle::Obstacle;
 use super::refusal::Refusal;
@@ -57,6 +59,15 @@ pub struct TrustStore {
 pub enum TrustOrder {
     /// This is this machine's statement from now on: send it to all peers, and first on every new link.
     Own(ByteBuf),
+    /// These handovers lead to this machine's key: present them first on every new link.
+    Lineage(ByteBuf),
+    /// The known handovers have changed.
+    Handovers {
+        /// All of them, for peers that link from now on.
+        all: ByteBuf,
+        /// Those that the linked peers have not been sent.
+        new: ByteBuf,
+    },
     /// Send this statement to these peers.
     Tell {
         /// The keys of the receivers.
@@ -150,6 +161,15 @@ pub enum TrustInput {
         /// The bytes as received.
         bytes: ByteBuf,
     },
+    /// Handovers were received from this key; nothing in them has been checked.
+    Handovers {
+        /// The key of the link they came over.
+        from: Fingerprint,
+        /// The bytes as received.
+        handovers: ByteBuf,
+        /// The statement that came with them.
+        statement: Option<ByteBuf>,
+    },
     /// A peer lists the statements it has.
     Listed {
         /// The peer that sent the list.
@@ -191,6 +211,8 @@ pub struct Standings {
     pub statement: Option<(u64, u64)>,
     /// Which change is not on disk, and why.
     pub unsaved_reason: Option<String>,
+    /// A warning if somebody else has handed over this machine's key.
+    pub takeover: Option<String>,
 }
 
 /// Stops the actor.
@@ -272,6 +294,13 @@ impl TrustStore {
                 let statement = ByteBuf::from(statement.bytes());
                 self.orders.do_send(TrustOrder::Tell { to: to.clone(), statement });
             }
+            Effect::Spread(handover) => {
+                let (old, new) = (handover.old(), handover.successor());
+                if let Some(left_out) = self.log.pass(Instant::now(), Some(old)) {
+                    log::info!(target: "trust", "{old} has handed over to {new}{left_out}");
+                }
+                self.spread(Handover::join([handover]));
+            }
             Effect::Introduce(to) => {
                 let all: Vec<Serial> =
                     self.ledger.core().serials().map(|(issuer, serial)| Serial { issuer, serial }).collect();
@@ -291,6 +320,32 @@ impl TrustStore {
             }
             Effect::Publish(_) | Effect::Store(_) | Effect::Refused(_) => {}
         }
+    }
+
+    fn spread(&self, new: Vec<u8>) {
+        let all = Handover::join(self.ledger.core().handovers()).into();
+        self.orders.do_send(TrustOrder::Handovers { all, new: new.into() });
+    }
+
+    /// Handles those of the handovers that the core wants, up to the first bad one.
+    fn handovers(
+        &mut self,
+        from: Fingerprint,
+        bytes: &[u8],
+        context: &mut Context<Self>,
+    ) -> Result<(), BadHandover> {
+        for bytes in bytes.chunks(HANDOVER_SIZE) {
+            if self.ledger.core().wants_handover(from, Handover::claimed(bytes)?) {
+                let before = self.ledger.core().takeover_warning();
+                self.input(Input::Handover { from, handover: Handover::open(bytes)? }, context);
+                if let Some(warning) =
+                    self.ledger.core().takeover_warning().filter(|now| before.as_ref() != Some(now))
+                {
+                    log::warn!(target: "trust", "{warning}");
+                }
+            }
+        }
+        Ok(())
     }
 
     fn tell_own(&self, statement: &SignedStatement) {
@@ -384,6 +439,11 @@ impl Actor for TrustStore {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
+        let handovers = Handover::join(self.ledger.core().handovers());
+        if !handovers.is_empty() {
+            self.orders.do_send(TrustOrder::Lineage(Handover::join(self.ledger.core().lineage()).into()));
+            self.spread(handovers);
+        }
         // Sends the statement on disk first, because the tick may replace it with a new one.
         if let Some(statement) = self.ledger.published().cloned() {
             self.tell_own(&statement);
@@ -446,6 +506,14 @@ impl Handler<TrustInput> for TrustStore {
                 Ok(statement) => (Some(from), Input::Statement { from: Some(from), statement }),
                 Err(error) => return self.refused(Some(from), &error),
             },
+            TrustInput::Handovers { from, handovers, statement } => {
+                match (self.handovers(from, &handovers, context), statement) {
+                    (Err(error), _) => self.refused(Some(from), &error),
+                    (Ok(()), Some(bytes)) => self.handle(TrustInput::Statement { from, bytes }, context),
+                    (Ok(()), None) => {}
+                }
+                return;
+            }
             TrustInput::Listed { from, serials } => {
                 let serials = serials.into_iter().map(|Serial { issuer, serial }| (issuer, serial)).collect();
                 (Some(from), Input::Listed { from, serials })
@@ -480,6 +548,7 @@ impl Handler<GetStandings> for TrustStore {
             trusted: core.trusted().count(),
             statement: self.ledger.published().map(|own| (own.content().serial, own.content().expires)),
             unsaved_reason: self.unsaved_reason.clone(),
+            takeover: core.takeover_warning(),
         })
     }
 }

@@ -77,6 +77,9 @@ pub struct Hello {
     pub arch: String,
     /// Number of tests it runs at a time; 0 for a peer that only sends tests to others.
     pub jobs: u32,
+    /// The [boot](crate::Presence::boot) of a daemon, which tells two daemons with one key apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<u64>,
     /// Its name; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
@@ -98,6 +101,7 @@ impl Hello {
             os: std::env::consts::OS.to_owned(),
             arch: std::env::consts::ARCH.to_owned(),
             jobs,
+            boot: None,
             name: String::new(),
             pairing: false,
             confinement: None,
@@ -153,6 +157,7 @@ mod tests {
             os: "linux".into(),
             arch: "x86_64".into(),
             jobs: 8,
+            boot: None,
             name: String::new(),
             pairing: false,
             confinement: None,

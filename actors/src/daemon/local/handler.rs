@@ -315,6 +315,8 @@ impl LocalHandler {
         let ports = ports.into_iter().filter_map(|(name, gate)| Some(port(name, &gate?))).collect();
         let mut warnings = self.info.warnings.clone();
         warnings.extend(shown.standings.unsaved_reason);
+        warnings.extend(shown.standings.takeover);
+        warnings.extend(shown.warnings);
         Overview {
             fingerprint: self.info.fingerprint,
             pid: std::process::id(),
@@ -335,7 +337,7 @@ impl LocalHandler {
 }
 
 fn empty_snapshot() -> PeerSnapshot {
-    PeerSnapshot { peers: Vec::new(), heard: None, standings: Default::default() }
+    PeerSnapshot { peers: Vec::new(), heard: None, standings: Default::default(), warnings: Vec::new() }
 }
 
 fn refused(reason: &str) -> Answer {

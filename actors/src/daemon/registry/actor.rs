@@ -68,6 +68,8 @@ pub struct PeerSnapshot {
     pub heard: Option<HeardView>,
     /// The state of trust of every known key.
     pub standings: Standings,
+    /// Warnings about keys that were used in two places.
+    pub warnings: Vec<String>,
 }
 
 /// Requests the key with this fingerprint, if its machine was heard.
@@ -136,6 +138,7 @@ impl PeerRegistry {
                         discovery.do_send(feedback);
                     }
                 }
+                Effect::Warn(line) => log::warn!(target: "registry", "{line}"),
                 Effect::Announce(state) => {
                     if let Some(discovery) = &self.discovery {
                         discovery.do_send(state);
@@ -195,6 +198,9 @@ impl Handler<Notice> for PeerRegistry {
             Notice::Gone { fingerprint, why } => {
                 self.handle(Input::Gone { key: fingerprint, why }, context);
             }
+            Notice::OwnKey { boot, address } => {
+                self.handle(Input::OwnKey { key: self.own, boot, address }, context);
+            }
             Notice::Missed => {
                 let Some(discovery) = &self.discovery else { return };
                 let census = wrap_future::<_, Self>(discovery.send(GetCensus));
@@ -221,7 +227,10 @@ impl Handler<LinkReport> for PeerRegistry {
     type Result = ();
 
     fn handle(&mut self, report: LinkReport, context: &mut Self::Context) {
-        self.handle(Input::Link(report), context);
+        // A check for a twin does not make this machine its own peer.
+        if !matches!(report, LinkReport::Shown { key, .. } if key == self.own) {
+            self.handle(Input::Link(report), context);
+        }
     }
 }
 
@@ -327,7 +336,12 @@ impl PeerRegistry {
                 None => view(key, self.core.table().get(&key), standing, here),
             });
         }
-        PeerSnapshot { peers, heard: census.map(|census| heard(&census)), standings }
+        PeerSnapshot {
+            peers,
+            heard: census.map(|census| heard(&census)),
+            standings,
+            warnings: self.core.warnings(),
+        }
     }
 }
 

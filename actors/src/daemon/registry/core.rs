@@ -10,6 +10,7 @@ use flotilla_messages::port::local::LinkView;
 use flotilla_messages::wire::Versions;
 
 use super::table::{PeerRecord, RegistryTable};
+use super::twins::Twins;
 use crate::daemon::status::LinkReport;
 use crate::net::discovery::{LinkFeedback, OwnState};
 use crate::net::membership::{Peer, Why};
@@ -41,6 +42,15 @@ pub enum Input {
     },
     /// All peers that are on the network: discovery had to drop notices.
     Census(Vec<Peer>),
+    /// Discovery received a datagram with this machine's key from another start of a daemon.
+    OwnKey {
+        /// This machine's key.
+        key: Fingerprint,
+        /// The number of that start.
+        boot: u64,
+        /// Where that daemon's Status port would be.
+        address: SocketAddr,
+    },
     /// A decision about trust.
     Decision(Decision),
     /// What happened to a link.
@@ -86,6 +96,8 @@ pub enum Effect {
     },
     /// Tell discovery about the result of a link, or that one is wanted.
     Feedback(LinkFeedback),
+    /// Log this warning.
+    Warn(String),
     /// Tell discovery what this machine announces from now on.
     Announce(OwnState),
     /// Check whether a linked peer's Work port answers: a firewall may let only some ports pass.
@@ -101,6 +113,7 @@ pub enum Effect {
 #[derive(Debug)]
 pub struct Core {
     table: RegistryTable,
+    twins: Twins,
     versions: Versions,
     state: OwnState,
 }
@@ -108,12 +121,17 @@ pub struct Core {
 impl Core {
     /// A registry without peers, for a daemon that speaks these versions and announces this state.
     pub fn new(versions: Versions, state: OwnState) -> Self {
-        Self { table: RegistryTable::default(), versions, state }
+        Self { table: RegistryTable::default(), twins: Twins::default(), versions, state }
     }
 
     /// The records of all peers.
     pub fn table(&self) -> &RegistryTable {
         &self.table
+    }
+
+    /// The warnings about keys that were used in two places.
+    pub fn warnings(&self) -> Vec<String> {
+        self.twins.warnings()
     }
 
     /// The protocol versions spoken here.
@@ -137,10 +155,15 @@ impl Core {
                 effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
             }
             // The handlers of the ports close its links.
-            Input::Decision(Decision::Distrusted(_)) => {}
+            Input::Decision(Decision::Distrusted(key)) => self.twins.forget(key),
             Input::Decision(Decision::Issued(serial)) => {
                 self.state.serial = serial;
                 effects.push(Effect::Announce(self.state));
+            }
+            Input::OwnKey { key, boot, address } => {
+                if self.twins.should_check(now, boot) {
+                    effects.push(Effect::Dial { key, addresses: vec![address] });
+                }
             }
             Input::Link(report) => self.link(now, report, effects),
             Input::Checked { key, address, failure } => self.table.change(now, key, |seen| {
@@ -234,6 +257,7 @@ impl Core {
                 });
                 self.check(now, key, effects);
             }
+            LinkReport::Twin(twin) => effects.extend(self.twins.note(now, twin).map(Effect::Warn)),
             LinkReport::Load { key, load } => self.table.change(now, key, |seen| seen.load = Some(load)),
         }
     }

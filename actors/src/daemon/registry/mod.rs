@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `table` | what discovery, links and runners reported about each peer; bounded, without an actor |
 //! | `core` | which peers are dialled, and what discovery and trust are sent; a state machine without an actor |
+//! | `twins` | the keys that were seen in use in two places |
 //! | `view` | how a peer is shown to users, and why it is not usable |
 //! | `actor` | [`PeerRegistry`]: combines trust and discovery, so that trusted peers are dialled |
 
@@ -12,6 +13,7 @@ mod actor;
 mod actor_tests;
 mod core;
 mod table;
+mod twins;
 mod view;
 
 pub use actor::{

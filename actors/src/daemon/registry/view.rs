@@ -160,6 +160,13 @@ fn untrusted(key: Fingerprint, obstacle: &Obstacle, trusts_me: bool) -> Unusable
             reason: "revoked here".to_owned(),
             remedy: Some(format!("{command} to trust it again")),
         },
+        Obstacle::Replaced(_) | Obstacle::ReplacedTwice(_) => {
+            Unusable { reason: obstacle.to_string(), remedy: None }
+        }
+        Obstacle::Disputed(_) => Unusable {
+            reason: format!("not trusted: {obstacle}"),
+            remedy: Some(format!("{command} only if `peerd fingerprint` prints that on the right machine")),
+        },
         other => Unusable { reason: format!("not trusted: {other}"), remedy: Some(command) },
     }
 }

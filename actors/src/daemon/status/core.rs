@@ -3,6 +3,9 @@
 //! Each side dials the keys that it trusts, so two daemons that trust each other may have two links. Both then keep the
 //! one that the lower fingerprint dialled. A link is *mutual* once its peer has sent any message: a peer that does not
 //! trust this machine closes the link without sending one.
+//!
+//! Links with one key and different boots lead to a daemon that has restarted, or to twins. Both are kept and pinged: a
+//! dead link ends by itself, and twins that replaced each other's links would never stop dialling.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,145 +17,9 @@ use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, Serial, Status
 use flotilla_messages::wire::Hello;
 use serde_bytes::ByteBuf;
 
+use super::effect::{Effect, Input, Twin};
 use crate::net::link::{Allowance, End, KEY_NOT_TRUSTED, LinkId};
 use crate::trust::TrustOrder;
-
-/// An input of the core.
-#[derive(Clone, Debug)]
-pub enum Input {
-    /// Link to this key, which is trusted. Answered by [`Effect::Linked`] or [`Effect::Failed`].
-    Dial {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The addresses to try, the most likely one first.
-        addresses: Vec<SocketAddr>,
-    },
-    /// A link is up.
-    Up {
-        /// The link.
-        link: LinkId,
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The address of the peer.
-        address: SocketAddr,
-        /// The peer's Hello.
-        hello: Hello,
-        /// Whether the key was trusted during the handshake.
-        allowance: Allowance,
-    },
-    /// The peer sent a message.
-    Message {
-        /// The link that it came over.
-        link: LinkId,
-        /// The message.
-        message: StatusMessage,
-    },
-    /// The peer has become silent, or has sent something again.
-    Silence {
-        /// The link.
-        link: LinkId,
-        /// True if the peer is silent.
-        suspected: bool,
-    },
-    /// A link has ended, or a dial has failed.
-    Ended {
-        /// The link.
-        link: LinkId,
-        /// How the link ended.
-        end: End,
-    },
-    /// An order of the trust store: trust has changed, or something should be sent.
-    Order(TrustOrder),
-    /// The load of this machine.
-    OwnLoad(Load),
-    /// This peer did not do what it should: check whether it still responds.
-    Doubt(Fingerprint),
-}
-
-/// An action for the actor.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Effect {
-    /// Dial a link; its id is [`LinkId::Dialled`] with this number.
-    Connect {
-        /// The number of the link.
-        number: u64,
-        /// The address to dial.
-        address: SocketAddr,
-        /// The key that must answer.
-        expected: Fingerprint,
-    },
-    /// Send a message.
-    Send {
-        /// The link to send it over.
-        link: LinkId,
-        /// The message.
-        message: StatusMessage,
-    },
-    /// Close a link.
-    Close {
-        /// The link.
-        link: LinkId,
-        /// The reason, shown to users at the other end.
-        reason: String,
-    },
-    /// Pass a statement on to the trust store. Nothing in it has been verified.
-    Statement {
-        /// The key of the peer that sent it.
-        from: Fingerprint,
-        /// The bytes of the statement.
-        bytes: ByteBuf,
-    },
-    /// A peer lists the statements that it has.
-    Listed {
-        /// The key of the peer.
-        from: Fingerprint,
-        /// The issuers, with the serials of their statements.
-        serials: Vec<Serial>,
-    },
-    /// A peer requests statements.
-    Wanted {
-        /// The link to answer over.
-        link: LinkId,
-        /// The issuers of the requested statements.
-        issuers: Vec<Fingerprint>,
-    },
-    /// The first link to this key is up.
-    LinkUp(Fingerprint),
-    /// The last link to this key is gone.
-    LinkDown(Fingerprint),
-    /// There is a link to this key, and the peer trusts this machine.
-    Linked {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The address of the peer.
-        address: SocketAddr,
-        /// The peer's Hello.
-        hello: Hello,
-    },
-    /// A dial did not lead to a mutual link.
-    Failed {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// True if another attempt soon would fail as well.
-        hopeless: bool,
-    },
-    /// There is no longer a mutual link to this key.
-    Lost(Fingerprint),
-    /// The state of the links to this key, as shown to users.
-    Shown {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The state of the links.
-        view: LinkView,
-    },
-    /// A peer reports its load.
-    Load {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The load of the peer.
-        load: Load,
-    },
-}
 
 #[derive(Debug)]
 struct LiveLink {
@@ -165,6 +32,15 @@ struct LiveLink {
     suspected: bool,
     /// This end has closed the link; nothing more is sent over it.
     closing: bool,
+    ping: PingState,
+}
+
+/// Whether a link has answered since a daemon with another boot showed the same key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PingState {
+    Unasked,
+    Asked,
+    Answered,
 }
 
 /// The attempt to link to one key.
@@ -184,7 +60,12 @@ struct Dial {
 #[derive(Debug)]
 pub struct Core {
     own: Fingerprint,
+    boot: Option<u64>,
     statement: Option<ByteBuf>,
+    /// The handovers that lead to this machine's key.
+    lineage: ByteBuf,
+    /// All handovers that are known here.
+    handovers: ByteBuf,
     links: BTreeMap<LinkId, LiveLink>,
     dials: BTreeMap<Fingerprint, Dial>,
     last_number: u64,
@@ -198,11 +79,14 @@ pub struct Core {
 }
 
 impl Core {
-    /// Creates a core without links; `own` is this daemon's fingerprint.
-    pub fn new(own: Fingerprint) -> Self {
+    /// Creates a core without links, for the daemon with this fingerprint and this boot in its Hello.
+    pub fn new(own: Fingerprint, boot: Option<u64>) -> Self {
         Self {
             own,
+            boot,
             statement: None,
+            lineage: ByteBuf::new(),
+            handovers: ByteBuf::new(),
             links: BTreeMap::new(),
             dials: BTreeMap::new(),
             last_number: 0,
@@ -227,6 +111,7 @@ impl Core {
                     mutual: false,
                     suspected: false,
                     closing: false,
+                    ping: PingState::Unasked,
                 };
                 self.up(link, live, effects);
             }
@@ -285,6 +170,10 @@ impl Core {
 
     fn up(&mut self, link: LinkId, mut live: LiveLink, effects: &mut Vec<Effect>) {
         let (key, stranger) = (live.key, live.stranger);
+        // With the same boot, this daemon was led to dial itself.
+        if key == self.own && live.hello.boot != self.boot {
+            effects.push(Effect::Twin(Twin::Own { host: live.address.ip().to_canonical(), witness: None }));
+        }
         let dial = self.dials.get_mut(&key).filter(|dial| link == LinkId::Dialled(dial.number));
         let closed = dial.as_ref().is_some_and(|dial| dial.closed);
         if let Some(dial) = dial {
@@ -334,12 +223,19 @@ impl Core {
     fn present(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
         let Some(live) = self.links.get(&link) else { return };
         // Until the link is mutual, this machine may be a stranger to the peer.
-        if live.mutual || statement.len() <= LARGEST_TO_STRANGERS {
-            effects.push(Effect::Send { link, message: StatusMessage::TrustYouNow(statement) });
+        let fits = self.fits_for_strangers(&statement);
+        let message = if !live.mutual && !self.lineage.is_empty() {
+            StatusMessage::Handovers { handovers: self.lineage.clone(), statement: fits.then_some(statement) }
+        } else if live.mutual || fits {
+            StatusMessage::TrustYouNow(statement)
         } else {
-            let load = StatusMessage::Load(self.load);
-            effects.push(Effect::Send { link, message: load });
-        }
+            StatusMessage::Load(self.load)
+        };
+        effects.push(Effect::Send { link, message });
+    }
+
+    fn fits_for_strangers(&self, statement: &ByteBuf) -> bool {
+        self.lineage.len() + statement.len() <= LARGEST_TO_STRANGERS
     }
 
     fn message(&mut self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
@@ -349,8 +245,12 @@ impl Core {
             return self.end_link(link, "a message that exceeds the limits", effects);
         }
         if live.stranger {
-            if let StatusMessage::TrustYouNow(bytes) = message {
-                effects.push(Effect::Statement { from: key, bytes });
+            match message {
+                StatusMessage::TrustYouNow(bytes) => effects.push(Effect::Statement { from: key, bytes }),
+                StatusMessage::Handovers { handovers, statement } => {
+                    effects.push(Effect::Handovers { from: key, handovers, statement });
+                }
+                _ => {}
             }
             return self.end_link(link, "key not trusted", effects);
         }
@@ -362,15 +262,25 @@ impl Core {
             StatusMessage::TrustYouNow(bytes) | StatusMessage::Statement(bytes) => {
                 effects.push(Effect::Statement { from: key, bytes });
             }
+            StatusMessage::Handovers { handovers, statement } => {
+                effects.push(Effect::Handovers { from: key, handovers, statement });
+            }
             StatusMessage::Serials(serials) => effects.push(Effect::Listed { from: key, serials }),
             StatusMessage::Want(issuers) => effects.push(Effect::Wanted { link, issuers }),
             StatusMessage::Load(load) => effects.push(Effect::Load { key, load }),
+            StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
+            StatusMessage::Pong => self.answered(link, key, effects),
+            StatusMessage::Twin(host) => effects.push(Effect::Twin(Twin::Own { host, witness: Some(key) })),
             StatusMessage::Pairing(_) => self.end_link(link, "this link does not support pairing", effects),
         }
     }
 
     fn became_mutual(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
-        if let Some(statement) = self.statement.clone().filter(|own| own.len() > LARGEST_TO_STRANGERS) {
+        if !self.handovers.is_empty() {
+            let message = StatusMessage::Handovers { handovers: self.handovers.clone(), statement: None };
+            effects.push(Effect::Send { link, message });
+        }
+        if let Some(statement) = self.statement.clone().filter(|own| !self.fits_for_strangers(own)) {
             self.present(link, statement, effects);
         }
         if self.load != Load::default() {
@@ -387,20 +297,68 @@ impl Core {
             self.linked.insert(key);
             effects.push(Effect::Linked { key, address: live.address, hello: live.hello.clone() });
         }
-        self.keep_one(key, effects);
+        let boot = self.links.get(&link).and_then(|live| live.hello.boot);
+        self.keep_one(key, boot, effects);
+        if self.of(key).any(|(_, live)| live.mutual && live.hello.boot != boot) {
+            self.ping(key, effects);
+        }
         self.show(key, None, effects);
     }
 
-    /// Closes all mutual links to a key except one. Both ends choose the same one.
-    fn keep_one(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
+    /// Asks all daemons with this key whether they still run.
+    fn ping(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
+        for (link, live) in &mut self.links {
+            if live.key == key && live.mutual && !live.closing {
+                live.ping = PingState::Asked;
+                effects.push(Effect::Send { link: *link, message: StatusMessage::Ping });
+            }
+        }
+        // The newcomer needs an introduction of its own.
+        effects.extend([Effect::LinkDown(key), Effect::LinkUp(key)]);
+    }
+
+    /// Handles a Pong. Two daemons that both answer after both have linked run at the same time.
+    fn answered(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
+        let Some(live) = self.links.get_mut(&link).filter(|live| live.ping == PingState::Asked) else {
+            return;
+        };
+        live.ping = PingState::Answered;
+        let (boot, host) = (live.hello.boot, live.address.ip().to_canonical());
+        let twin = self.of(key).find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
+        let Some((other_link, other)) = twin else { return };
+        let other = other.address.ip().to_canonical();
+        effects.push(Effect::Twin(Twin::OfPeer { key, hosts: [host.min(other), host.max(other)] }));
+        // They may not hear each other.
+        self.send(link, StatusMessage::Twin(other), effects);
+        self.send(*other_link, StatusMessage::Twin(host), effects);
+    }
+
+    /// Sends a message, unless the link is closing.
+    fn send(&self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
+        if self.links.get(&link).is_some_and(|live| !live.closing) {
+            effects.push(Effect::Send { link, message });
+        }
+    }
+
+    /// Sends a message to every daemon with this key, so that a twin cannot keep it from the other.
+    fn tell(&self, key: Fingerprint, message: &StatusMessage, effects: &mut Vec<Effect>) {
+        let mutual = self.of(key).filter(|(_, live)| live.mutual);
+        effects.extend(mutual.map(|(link, _)| Effect::Send { link: *link, message: message.clone() }));
+    }
+
+    /// Closes all mutual links to one daemon except one. Both ends choose the same one.
+    fn keep_one(&mut self, key: Fingerprint, boot: Option<u64>, effects: &mut Vec<Effect>) {
         let ours = self.own < key;
         let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == ours;
-        let mutual: Vec<LinkId> =
-            self.of(key).filter(|(_, live)| live.mutual).map(|(link, _)| *link).collect();
+        let mutual: Vec<LinkId> = self
+            .of(key)
+            .filter(|(_, live)| live.mutual && live.hello.boot == boot)
+            .map(|(link, _)| *link)
+            .collect();
         if mutual.len() < 2 {
             return;
         }
-        // Of two links that the same side dialled, the older one is dead: that side has started again.
+        // Of two links that the same side dialled, the older one is dead: that side has given it up.
         let best = mutual.iter().copied().filter(preferred).max().or(mutual.iter().copied().max());
         for link in mutual.into_iter().filter(|link| Some(*link) != best) {
             self.end_link(link, "replaced by another link to this key", effects);
@@ -422,6 +380,13 @@ impl Core {
         if was_mutual && self.up.contains(&key) {
             // The peer may have closed the link before it read the last messages. Start again over the remaining link.
             effects.extend([Effect::LinkDown(key), Effect::LinkUp(key)]);
+        }
+        let boot = live.as_ref().and_then(|live| live.hello.boot);
+        if was_mutual
+            && let Some((_, left)) = self.of(key).find(|(_, left)| left.mutual && left.hello.boot != boot)
+        {
+            // Work must not go to the host of the twin that has left.
+            effects.push(Effect::Linked { key, address: left.address, hello: left.hello.clone() });
         }
         let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
         let cause = if revoked { LinkFailure::Distrust } else { LinkFailure::Other };
@@ -458,32 +423,29 @@ impl Core {
                     self.present(link, statement.clone(), effects);
                 }
             }
+            TrustOrder::Lineage(lineage) => self.lineage = lineage,
+            TrustOrder::Handovers { all, new } => {
+                self.handovers = all;
+                self.broadcast(&StatusMessage::Handovers { handovers: new, statement: None }, effects);
+            }
             TrustOrder::Tell { to, statement } => {
-                for key in to {
-                    if let Some((link, _)) = self.of(key).find(|(_, live)| live.mutual) {
-                        let message = StatusMessage::Statement(statement.clone());
-                        effects.push(Effect::Send { link: *link, message });
-                    }
-                }
+                let message = StatusMessage::Statement(statement);
+                to.into_iter().for_each(|key| self.tell(key, &message, effects));
             }
             TrustOrder::Introduce { to, serials } => {
-                let mutual = self.of(to).find(|(_, live)| live.mutual).map(|(link, _)| *link);
-                if let Some(link) = mutual {
-                    let messages = serials.into_iter().map(StatusMessage::Serials);
-                    effects.extend(messages.map(|message| Effect::Send { link, message }));
+                if self.is_mutual(to) {
+                    serials
+                        .into_iter()
+                        .for_each(|page| self.tell(to, &StatusMessage::Serials(page), effects));
                 } else if self.of(to).next().is_some() {
                     self.serials.insert(to, serials);
                 }
             }
             TrustOrder::Ask { issuer, from } => {
-                let asked: Vec<LinkId> = match from {
-                    Some(from) => {
-                        self.of(from).filter(|(_, live)| live.mutual).map(|(link, _)| *link).take(1).collect()
-                    }
-                    None => self.mutual_links().collect(),
-                };
-                for link in asked {
-                    effects.push(Effect::Send { link, message: StatusMessage::Want(vec![issuer]) });
+                let message = StatusMessage::Want(vec![issuer]);
+                match from {
+                    Some(from) => self.tell(from, &message, effects),
+                    None => self.broadcast(&message, effects),
                 }
             }
             TrustOrder::Close { key, reason } => {

@@ -4,7 +4,8 @@ use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, MOST_ISSUERS, Serial, StatusMessage};
 use flotilla_messages::wire::Hello;
 
-use super::core::{Core, Effect, Input};
+use super::core::Core;
+use super::effect::{Effect, Input, Twin};
 use super::simulation::{address, close_order, closed, key, statement};
 use crate::net::link::{Allowance, End, LinkId};
 use crate::trust::TrustOrder;
@@ -18,7 +19,7 @@ struct One {
 impl One {
     /// Creates the core with the lower or the higher of two keys.
     fn new(lower: bool) -> Self {
-        let mut one = Self { core: Core::new(key(if lower { 0 } else { 2 })), effects: Vec::new() };
+        let mut one = Self { core: Core::new(key(if lower { 0 } else { 2 }), Some(1)), effects: Vec::new() };
         one.input(Input::Order(TrustOrder::Own(statement(200))));
         one
     }
@@ -32,6 +33,11 @@ impl One {
     fn up(&mut self, link: LinkId, allowance: Allowance) -> Vec<Effect> {
         let hello = Hello::of_this_build(1);
         self.input(Input::Up { link, key: key(1), address: address(1, true), hello, allowance })
+    }
+
+    fn up_as(&mut self, link: LinkId, who: usize, boot: u8, allowance: Allowance) -> Vec<Effect> {
+        let hello = Hello { boot: Some(boot.into()), ..Hello::of_this_build(1) };
+        self.input(Input::Up { link, key: key(who), address: ([10, 0, 0, boot], 1).into(), hello, allowance })
     }
 
     fn says(&mut self, link: LinkId, message: StatusMessage) -> Vec<Effect> {
@@ -227,4 +233,48 @@ fn silence_is_shown_while_it_lasts() {
         let shown = [Effect::Shown { key: key(1), view }];
         assert_eq!(one.input(Input::Silence { link: THEIRS, suspected }), shown);
     }
+}
+
+#[test]
+fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
+    let (mut one, second) = (One::new(true), LinkId::Accepted(2));
+    for (link, boot) in [(THEIRS, 1), (second, 2)] {
+        one.up_as(link, 1, boot, Allowance::Full);
+        assert_eq!(closes(&one.says(link, StatusMessage::Load(Load::default()))), []);
+    }
+    assert_eq!(one.says(second, StatusMessage::Pong), [], "so far, this is a restart");
+    let hosts = [1, 2].map(|host| [10, 0, 0, host].into());
+    let told = |link, host| Effect::Send { link, message: StatusMessage::Twin(host) };
+    let twin = Effect::Twin(Twin::OfPeer { key: key(1), hosts });
+    assert_eq!(one.says(THEIRS, StatusMessage::Pong), [twin, told(THEIRS, hosts[1]), told(second, hosts[0])]);
+    assert_eq!(one.says(THEIRS, StatusMessage::Pong), [], "once");
+    let news = TrustOrder::Tell { to: vec![key(1)], statement: statement(9) };
+    assert_eq!(one.input(Input::Order(news)).len(), 2, "both learn of revocations");
+    let left = one.ended(second, End::ByeByPeer(String::new()));
+    assert!(
+        left.iter()
+            .any(|effect| matches!(effect, Effect::Linked { address, .. } if address.ip() == hosts[0]))
+    );
+}
+
+#[test]
+fn a_daemon_that_reaches_itself_is_not_its_own_twin() {
+    let mut one = One::new(true);
+    assert_eq!(one.up_as(THEIRS, 0, 1, Allowance::OneMessage), []);
+    let twin = Twin::Own { host: [10, 0, 0, 2].into(), witness: None };
+    assert_eq!(one.up_as(LinkId::Accepted(2), 0, 2, Allowance::OneMessage), [Effect::Twin(twin)]);
+}
+
+#[test]
+fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
+    let (mut one, handovers, large) = (One::new(true), statement(192), statement(LARGEST_TO_STRANGERS));
+    one.input(Input::Order(TrustOrder::Lineage(handovers.clone())));
+    one.input(Input::Order(TrustOrder::Own(large.clone())));
+    let sent = |message| Effect::Send { link: THEIRS, message };
+    assert_eq!(
+        one.up(THEIRS, Allowance::Full)[0],
+        sent(StatusMessage::Handovers { handovers, statement: None })
+    );
+    let mutual = one.says(THEIRS, StatusMessage::Load(Load::default()));
+    assert!(mutual.contains(&sent(StatusMessage::TrustYouNow(large))));
 }

@@ -14,7 +14,8 @@ use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{Load, StatusMessage};
 use flotilla_messages::wire::Hello;
 
-use super::core::{Core, Effect, Input};
+use super::core::Core;
+use super::effect::{Effect, Input, Twin};
 use crate::daemon::{DaemonEvent, Route};
 use crate::kit::{DeathWatch, Endpoint};
 use crate::net::link::{
@@ -76,6 +77,8 @@ pub enum LinkReport {
         /// The state of the links.
         view: LinkView,
     },
+    /// A key is in use in two places.
+    Twin(Twin),
     /// A peer reports its load.
     Load {
         /// The key of the peer.
@@ -85,7 +88,7 @@ pub enum LinkReport {
     },
 }
 
-/// Link to this key, which is trusted.
+/// Link to this key, which is trusted; or check whether another daemon holds this machine's own.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct DialPeer {
@@ -147,7 +150,7 @@ impl StatusHandler {
         pairing: Recipient<LinkNews<StatusMessage>>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let (core, listening) = (Core::new(own), Some(listening));
+        let (core, listening) = (Core::new(own, dialler.settings.hello.boot), Some(listening));
         Self { core, dialler, trust, reports, pairing, links: BTreeMap::new(), listening, _watch: watch }
     }
 
@@ -183,17 +186,13 @@ impl StatusHandler {
                 }
             }
             Effect::Statement { from, bytes } => {
-                let heard = self.trust.send(TrustInput::Statement { from, bytes });
-                return Some(Pending::Heard(Box::pin(async move {
-                    // If the actor is gone, the daemon ends anyway.
-                    let _ = heard.await;
-                })));
+                return Some(self.pass_on(TrustInput::Statement { from, bytes }));
+            }
+            Effect::Handovers { from, handovers, statement } => {
+                return Some(self.pass_on(TrustInput::Handovers { from, handovers, statement }));
             }
             Effect::Listed { from, serials } => {
-                let heard = self.trust.send(TrustInput::Listed { from, serials });
-                return Some(Pending::Heard(Box::pin(async move {
-                    let _ = heard.await;
-                })));
+                return Some(self.pass_on(TrustInput::Listed { from, serials }));
             }
             Effect::Wanted { link, issuers } => {
                 let wanted = self.trust.send(GetStatements(issuers));
@@ -209,11 +208,20 @@ impl StatusHandler {
                 self.reports.do_send(LinkReport::Linked { key, address, hello });
             }
             Effect::Failed { key, hopeless } => self.reports.do_send(LinkReport::Failed { key, hopeless }),
+            Effect::Twin(twin) => self.reports.do_send(LinkReport::Twin(twin)),
             Effect::Lost(key) => self.reports.do_send(LinkReport::Lost(key)),
             Effect::Shown { key, view } => self.reports.do_send(LinkReport::Shown { key, view }),
             Effect::Load { key, load } => self.reports.do_send(LinkReport::Load { key, load }),
         }
         None
+    }
+
+    fn pass_on(&self, input: TrustInput) -> Pending {
+        let heard = self.trust.send(input);
+        Pending::Heard(Box::pin(async move {
+            // If the actor is gone, the daemon ends anyway.
+            let _ = heard.await;
+        }))
     }
 
     /// Sends a message. The link limits what waits to be sent, and closes if its peer does not read.

@@ -10,7 +10,8 @@ use flotilla_messages::wire::Hello;
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
 
-use super::core::{Core, Effect, Input};
+use super::core::Core;
+use super::effect::{Effect, Input};
 use crate::net::link::{Allowance, End, LinkId};
 use crate::trust::{Obstacle, TrustOrder};
 
@@ -95,7 +96,7 @@ struct Network {
 impl Network {
     fn new(trusts: [[bool; HOSTS]; HOSTS]) -> Self {
         let mut network = Self {
-            cores: (0..HOSTS).map(|host| Core::new(key(host))).collect(),
+            cores: (0..HOSTS).map(|host| Core::new(key(host), None)).collect(),
             trusts,
             connections: Vec::new(),
             said: Default::default(),
@@ -175,7 +176,9 @@ impl Network {
                 );
             }
             Effect::Shown { key, view } => self.said[from][host(key)].view = Some(view),
+            Effect::Twin(twin) => panic!("{twin:?}"),
             Effect::Statement { .. }
+            | Effect::Handovers { .. }
             | Effect::Listed { .. }
             | Effect::Wanted { .. }
             | Effect::Load { .. } => {}

@@ -82,6 +82,13 @@ pub enum Notice {
         /// Why the peer is no longer listed.
         why: Why,
     },
+    /// A datagram with this host's key came from another start of a daemon. It may be a replay of an old one.
+    OwnKey {
+        /// The number of that start.
+        boot: u64,
+        /// Where that daemon's Status port would be.
+        address: SocketAddr,
+    },
     /// Some notices were dropped for lack of room: [`GetCensus`] returns the current state.
     Missed,
     /// Discovery has stopped working, because its thread has ended.
@@ -179,7 +186,8 @@ impl Discovery {
         let own_key = key.verifying_key();
         let shared_port = network.port;
         let deliver = move |datagram| received.try_send(datagram).is_ok();
-        let udp_thread = UdpThread::start(network, own_key, deliver).map_err(DiscoveryError::Sockets)?;
+        let udp_thread =
+            UdpThread::start(network, own_key, announced.boot, deliver).map_err(DiscoveryError::Sockets)?;
         let settings = Settings { own: Fingerprint::of(&own_key), static_peers, capacity };
         let core = Core::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
         Ok(context.run(Self {
@@ -310,6 +318,11 @@ impl Handler<Received> for Discovery {
     type Result = ();
 
     fn handle(&mut self, Received { datagram, from, way }: Received, context: &mut Self::Context) {
+        if datagram.issuer == self.key.verifying_key().to_bytes() {
+            let mut address = from;
+            address.set_port(datagram.presence.status_port);
+            self.notify(Notice::OwnKey { boot: datagram.presence.boot, address }, context);
+        }
         self.input(Input::Heard { datagram, from, way }, context);
     }
 }

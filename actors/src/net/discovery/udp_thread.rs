@@ -48,7 +48,7 @@ struct OutgoingDatagram {
 pub struct DatagramCounters {
     /// Datagrams with a good signature.
     pub good: u64,
-    /// This peer's own datagrams that came back, recognized by the key they name, without verification.
+    /// This peer's own datagrams that came back, recognized by the key and boot they name, without verification.
     pub own: u64,
     /// Datagrams of another program or version, truncated, or with impossible fields.
     pub malformed: u64,
@@ -90,6 +90,7 @@ impl UdpThread {
     pub(super) fn start(
         network: Network,
         own_key: VerifyingKey,
+        own_boot: u64,
         deliver: impl Fn(Received) -> bool + Send + 'static,
     ) -> io::Result<Self> {
         let own = Own::open()?;
@@ -97,7 +98,7 @@ impl UdpThread {
         let (waiting, waking) = io::pipe()?;
         let (orders, queue) = sync_channel(QUEUE);
         let counters = Arc::new(CounterCells::default());
-        let receiver = Receiving { own_key, counters: counters.clone(), deliver };
+        let receiver = Receiving { own_key, own_boot, counters: counters.clone(), deliver };
         let mut thread = Loop {
             own,
             stations: Vec::new(),
@@ -153,6 +154,7 @@ impl Drop for UdpThread {
 /// The handling of received datagrams.
 struct Receiving<F> {
     own_key: VerifyingKey,
+    own_boot: u64,
     counters: Arc<CounterCells>,
     deliver: F,
 }
@@ -166,7 +168,7 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
             // Errors of earlier sends, for example to a closed port, are reported here and do not concern this read.
             let Ok((length, from)) = socket.recv_from(&mut buffer) else { return };
             let bytes = &buffer[..length];
-            if Datagram::names(bytes, &self.own_key) {
+            if Datagram::names(bytes, &self.own_key, self.own_boot) {
                 count(&self.counters.own);
                 continue;
             }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `data/identity.key` | the private key, mode 0600 |
 //! | `data/mypubkey` | the fingerprint of its public key |
+//! | `data/lineage` | the latest handovers that lead to this machine's key |
 //! | `data/boot` | number of the daemon's last start, see [`Presence::boot`](flotilla_messages::Presence::boot) |
 //! | `data/lock` | an empty file, locked while a process changes the directory |
 //! | `data/hosts` | machines that were paired by their address, as `host:port` with the UDP port; one per line |
@@ -11,15 +12,17 @@
 //! | `data/peerd.sock` | the running daemon's Local port, a unix socket of mode 0600 |
 //! | `trusted/<fingerprint>.pem` | a key approved here, or this machine's own public key, to be given to others |
 //! | `trusted/<fingerprint>.statement` | the latest statement of this key, verified |
+//! | `trusted/<fingerprint>.handover` | the handover by which this key was replaced; two if it is disputed |
 //! | `barred/<fingerprint>` | a key revoked here; its PEM form if the key is known, otherwise empty |
 
 use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
+use flotilla_messages::handover::{HANDOVER_SIZE, Handover, MOST_PRESENTED};
 use flotilla_messages::statement::{MOST_APPROVALS, MOST_BYTES, SignedStatement};
 
 use super::error::HomeError;
@@ -126,10 +129,52 @@ impl Home {
         };
         // Reads the key back, because the file on disk counts: another setup may have created it.
         let identity = Identity::read(&key_file)?;
+        self.write_public_key(&identity)?;
+        Ok((identity, created))
+    }
+
+    fn write_public_key(&self, identity: &Identity) -> Result<(), HomeError> {
         let name = identity.fingerprint();
         files::replace(&self.root.join("data/mypubkey"), format!("{name}\n").as_bytes(), PUBLIC)?;
-        files::replace(&self.trusted_file(&name), public_pem(&identity.public_key()).as_bytes(), PUBLIC)?;
-        Ok((identity, created))
+        files::replace(&self.trusted_file(&name), public_pem(&identity.public_key()).as_bytes(), PUBLIC)
+    }
+
+    /// Replaces the identity by a new one, and returns the handover. The old private key is gone afterwards. No daemon may
+    /// be running. Whenever the machine stops, it has either the old key, or the new one with its handover.
+    ///
+    /// # Errors
+    /// [`HomeError`] when the key is not this user's own, or a file cannot be read or written.
+    pub fn rotate(&self, _: &Lock) -> Result<Handover, HomeError> {
+        let (old, new, key_file) = (self.identity()?, Identity::generate()?, self.key_file());
+        // The owner could not read a key that root has written.
+        let owner = fs::metadata(&key_file).map_err(HomeError::io("read", &key_file))?.uid();
+        if owner != rustix::process::geteuid().as_raw() {
+            return Err(HomeError::OtherOwner(key_file));
+        }
+        let handover = Handover::sign(old.signing_key(), new.signing_key());
+        let mut lineage = self.lineage(&old)?;
+        lineage.push(handover.clone());
+        lineage.drain(..lineage.len().saturating_sub(MOST_PRESENTED));
+        files::replace(&self.lineage_file(), &Handover::join(&lineage), PRIVATE)?;
+        // Under the new key, this file would be an approval.
+        files::remove(&self.trusted_file(&handover.old()))?;
+        files::replace(&key_file, new.to_pem().as_bytes(), PRIVATE)?;
+        self.write_public_key(&new)?;
+        files::remove(&self.statement_file(&handover.old()))?;
+        Ok(handover)
+    }
+
+    fn lineage_file(&self) -> PathBuf {
+        self.root.join("data/lineage")
+    }
+
+    /// Reads the handovers that lead to this identity.
+    fn lineage(&self, identity: &Identity) -> Result<Vec<Handover>, HomeError> {
+        let path = self.lineage_file();
+        let mut lineage = if path.exists() { handovers(&path)? } else { Vec::new() };
+        // An interrupted rotation leaves a handover to a key that was never saved. Nobody must learn of it.
+        while lineage.pop_if(|last| last.successor() != identity.fingerprint()).is_some() {}
+        Ok(lineage)
     }
 
     /// Writes a file of this name into the directory, unless one exists. Returns true if it was written.
@@ -219,9 +264,11 @@ impl Home {
     /// signature is verified.
     ///
     /// # Errors
-    /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it.
+    /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it. Likewise when a
+    /// handover is damaged: skipping it would bring the old key back.
     pub fn contents(&self, identity: &Identity) -> Result<Contents, HomeError> {
         let mut contents = Contents { state: State::default(), warnings: Vec::new() };
+        contents.state.lineage = self.lineage(identity)?;
         let trusted = self.root.join("trusted");
         for name in files::names(&trusted)? {
             let path = trusted.join(&name);
@@ -230,6 +277,7 @@ impl Home {
                 _ if name.starts_with('.') => {}
                 Some((key, "pem")) if key == identity.fingerprint() => {}
                 Some((key, "pem")) => contents.state.approvals.push(approval(&path, key)?),
+                Some((_, "handover")) => contents.state.handovers.extend(handovers(&path)?),
                 Some((issuer, "statement")) => match statement(&path, issuer) {
                     Ok(statement) => contents.state.statements.push(statement),
                     Err(why) => contents.warnings.push(why),
@@ -283,6 +331,14 @@ impl Home {
             TrustRecord::Statement(statement) => {
                 files::replace(&self.statement_file(&statement.issuer()), statement.bytes(), PUBLIC)
             }
+            TrustRecord::Handovers(old, handovers) => {
+                let path = self.root.join("trusted").join(format!("{old}.handover"));
+                if handovers.is_empty() {
+                    files::remove(&path)
+                } else {
+                    files::replace(&path, &Handover::join(handovers), PUBLIC)
+                }
+            }
             TrustRecord::NoStatement(issuer) => files::remove(&self.statement_file(issuer)),
         }
     }
@@ -311,4 +367,11 @@ fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, String
         return Err(passed_over(&format_args!("its issuer is {}", statement.issuer())));
     }
     Ok(statement)
+}
+
+/// Reads a file of handovers.
+fn handovers(path: &Path) -> Result<Vec<Handover>, HomeError> {
+    let bytes = files::read(&files::open(path, false)?, path, MOST_PRESENTED * HANDOVER_SIZE)?;
+    let handovers: Result<_, _> = bytes.chunks(HANDOVER_SIZE).map(Handover::open).collect();
+    handovers.map_err(|error| HomeError::io("read", path)(std::io::Error::other(error)))
 }

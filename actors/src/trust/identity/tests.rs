@@ -319,3 +319,21 @@ fn a_file_is_checked_against_its_name() {
     let found = home.contents(&identity).unwrap_err();
     assert!(matches!(found, HomeError::OtherKey { key, .. } if key == Fingerprint::of(&b)), "{found}");
 }
+
+#[test]
+fn an_interrupted_rotation_is_forgotten_and_many_leave_a_short_lineage() {
+    let dir = tempfile::tempdir().unwrap();
+    let home = Home::at(dir.path());
+    home.setup().unwrap();
+    let rotate = || home.rotate(&home.lock().unwrap()).unwrap();
+    let state = || home.contents(&home.identity().unwrap()).unwrap().state;
+    let mut made = vec![rotate()];
+    let key = fs::read(home.key_file()).unwrap();
+    let lost = rotate();
+    fs::write(home.key_file(), key).unwrap();
+    fs::remove_file(home.trusted_file(&lost.successor())).unwrap();
+    assert_eq!(state().lineage, made);
+    made.extend((0..8).map(|_| rotate()));
+    assert_eq!(state().lineage, made[1..]);
+    assert_eq!(state().approvals, [], "no former key has become an approval");
+}

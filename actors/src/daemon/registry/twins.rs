@@ -1,0 +1,93 @@
+//! The keys that were seen in use in two places, as warnings for the status and the log.
+//!
+//! A warning stays when the twin leaves, since the copy of the key still exists. It goes when the key loses trust.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use flotilla_messages::Fingerprint;
+
+use crate::daemon::status::Twin;
+use crate::kit::rate_limit::StrangerLog;
+
+/// The maximum number of warnings in the status.
+const MOST_SHOWN: usize = 10;
+
+/// What a warning rests on, the most urgent first. There is one warning for each, so trust bounds their number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    OwnKey,
+    KeyOf(Fingerprint),
+    WordOf(Fingerprint),
+}
+
+/// The twins that this daemon knows of.
+#[derive(Debug, Default)]
+pub struct Twins {
+    seen: BTreeMap<Evidence, Twin>,
+    lines: StrangerLog<Evidence>,
+    /// Limits dials, by boot: anybody can replay this machine's old datagrams.
+    checks: StrangerLog<u64>,
+}
+
+impl Twins {
+    /// Records a twin. Returns a line for the log if it is news.
+    pub fn note(&mut self, now: Instant, twin: Twin) -> Option<String> {
+        let evidence = match twin {
+            Twin::OfPeer { key, .. } => Evidence::KeyOf(key),
+            Twin::Own { witness, .. } => witness.map_or(Evidence::OwnKey, Evidence::WordOf),
+        };
+        if self.seen.insert(evidence, twin) == Some(twin) {
+            return None;
+        }
+        self.lines.pass(now, evidence).map(|left_out| warning(&twin) + &left_out)
+    }
+
+    /// Whether to dial the sender of a datagram with this machine's key and this boot: only a handshake proves a twin.
+    pub fn should_check(&mut self, now: Instant, boot: u64) -> bool {
+        !self.seen.contains_key(&Evidence::OwnKey) && self.checks.pass(now, boot).is_some()
+    }
+
+    /// Drops what is known of this key and from it.
+    pub fn forget(&mut self, key: Fingerprint) {
+        self.seen.remove(&Evidence::KeyOf(key));
+        self.seen.remove(&Evidence::WordOf(key));
+    }
+
+    /// Returns the warnings for the status: one about this machine's key, however many peers say so, then the others.
+    pub fn warnings(&self) -> Vec<String> {
+        let (own, others): (Vec<_>, Vec<_>) =
+            self.seen.values().partition(|twin| matches!(twin, Twin::Own { .. }));
+        own.into_iter().take(1).chain(others).take(MOST_SHOWN).map(warning).collect()
+    }
+}
+
+fn warning(twin: &Twin) -> String {
+    match twin {
+        Twin::OfPeer { key, hosts: [one, other] } => format!(
+            "key {0} was used in two places at once, {one} and {other}; run `peerd rotate` on the machine that it \
+             belongs to, or `peerd revoke {0}` here",
+            key.short()
+        ),
+        Twin::Own { host, witness } => format!(
+            "this machine's key was also used at {host}{}; run `peerd rotate` on the machine that it belongs to",
+            witness.map(|key| format!(", says {}", key.short())).unwrap_or_default()
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_that_invents_twins_fills_neither_log_nor_status_and_stops_no_check() {
+        let (mut twins, now, liar) = (Twins::default(), Instant::now(), Fingerprint([1; 32]));
+        let lie = |host| Twin::Own { host: [10, 0, 0, host].into(), witness: Some(liar) };
+        assert!((1..10).contains(&(0..200).filter_map(|host| twins.note(now, lie(host))).count()));
+        assert_eq!(twins.warnings().len(), 1);
+        assert!((1..10).contains(&(0..200).filter(|_| twins.should_check(now, 7)).count()));
+        twins.forget(liar);
+        assert!(twins.warnings().is_empty());
+    }
+}

@@ -1,0 +1,312 @@
+//! Attacks with keys on real daemons: clients that misuse the exchange of blobs, copied keys, and rotations by thieves.
+
+#![cfg(target_os = "linux")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test that cannot go on has failed"
+)]
+
+#[allow(dead_code, reason = "each integration test uses its own part of this")]
+mod cluster {
+    pub mod client;
+}
+mod machine;
+
+use std::fs;
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::process::Command;
+
+use cluster::client::{Client, Files};
+use flotilla_actors::content::inputs::Packs;
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::ticket::Ticket;
+use flotilla_messages::{DatagramKind, Fingerprint, Presence};
+use machine::{Machine, until};
+use serde_json::Value;
+
+/// The UDP port on loopback by which the daemons of one test find each other.
+struct Lan(u16);
+
+impl Lan {
+    fn new() -> Self {
+        Self(UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port())
+    }
+
+    fn start(&self, machine: &Machine) {
+        self.start_on(machine, "127.0.0.1");
+    }
+
+    /// Starts a daemon whose Work port listens on this host.
+    fn start_on(&self, machine: &Machine, host: &str) {
+        let (port, work) = (format!("discovery.port={}", self.0), format!("work.address={host}:0"));
+        let settings = ["discovery.enabled=true", r#"discovery.interfaces=["lo"]"#, &port, &work];
+        machine.start(&settings.map(|setting| ["--set", setting]).concat());
+    }
+}
+
+fn key(machine: &Machine) -> Fingerprint {
+    machine.home().identity().unwrap().fingerprint()
+}
+
+fn befriend(one: &Machine, other: &Machine) {
+    one.done(&["approve", &other.pem()]);
+    other.done(&["approve", &one.pem()]);
+}
+
+/// Returns a machine with a copy of the home.
+fn stolen_from(victim: &Machine) -> Machine {
+    let thief = Machine::bare();
+    assert!(
+        Command::new("cp").arg("-aT").args([victim.path(""), thief.path("")]).status().unwrap().success()
+    );
+    thief
+}
+
+fn status(machine: &Machine) -> Value {
+    serde_json::from_str(&machine.done(&["status", "--json"])).unwrap()
+}
+
+fn until_usable(who: &Machine, whom: &Machine) {
+    until("the peer is usable", || who.peer(&key(whom).to_string())["usable"] == true);
+}
+
+fn until_logged(machine: &Machine, words: &str) {
+    until(words, || machine.log().contains(words));
+}
+
+fn until_warned(machine: &Machine, words: &str) {
+    until_logged(machine, words);
+    let text = machine.done(&["status"]);
+    assert!(text.contains(words), "{text}");
+}
+
+async fn connect(from: &Machine, to: &Machine) -> Option<Client> {
+    let address = (Ipv4Addr::LOCALHOST, to.ports().unwrap().work.port()).into();
+    Client::connect(from.home().identity().unwrap(), key(to), address).await.ok()
+}
+
+/// Whether the Work port lets this machine in.
+async fn admits(peer: &Machine, client: &Machine) -> bool {
+    let Some(client) = connect(client, peer).await else { return false };
+    client.done().await;
+    true
+}
+
+/// Sends `to` a datagram with the key of `of` that gives the port of `service` for both Work and Status.
+fn announce(of: &Machine, service: &TcpListener, to: &Machine) {
+    let port = service.local_addr().unwrap().port();
+    let presence = Presence {
+        boot: 1,
+        sequence: 1,
+        interval: 300,
+        protocol: (1, 1),
+        work_port: port,
+        status_port: port,
+        unicast_port: 9,
+        jobs: 1,
+        serial: 0,
+        label: None,
+    };
+    let datagram = presence.sign(DatagramKind::Reply, of.home().identity().unwrap().signing_key());
+    let target = format!("127.0.0.1:{}", status(to)["discovery"]["own_port"]);
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&datagram, target).unwrap();
+}
+
+fn service() -> TcpListener {
+    let service = TcpListener::bind("127.0.0.1:0").unwrap();
+    service.set_nonblocking(true).unwrap();
+    service
+}
+
+/// Returns files with one large blob, and its digest.
+fn large(filling: &str) -> (Files, Digest) {
+    let (files, text) = (Files::new(&[]), filling.repeat(1_500_000));
+    files.put("large", &text, 0o644);
+    (files, Digest::of(text.as_bytes()))
+}
+
+/// Begins a job and sends the peer to `holder` for a blob, which it must then want from the client after all. Returns the
+/// message that sent it there.
+async fn refer_in_vain(client: &mut Client, holder: Fingerprint) -> WorkMessage {
+    let (files, blob) = large("a");
+    let tree = files.tree();
+    client.turn().await;
+    client.say_packet(&client.packet(&files, tree.root));
+    while let WorkMessage::Want(wanted) = client.message().await
+        && !wanted.contains(&blob)
+    {
+        Packs::new(&tree, wanted).unwrap().for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
+    }
+    let elsewhere = WorkMessage::Elsewhere { blobs: vec![blob], holder, ticket: Ticket::default() };
+    client.say(elsewhere.clone());
+    assert_eq!(client.message().await, WorkMessage::Want(vec![blob]));
+    elsewhere
+}
+
+/// Whether the holder gives the blob away for this ticket.
+async fn serves(holder: &Machine, fetcher: &Machine, blob: Digest, ticket: &Ticket) -> bool {
+    let mut link = connect(fetcher, holder).await.unwrap();
+    link.say(WorkMessage::Fetch { blobs: vec![blob], ticket: ticket.clone() });
+    loop {
+        let answer = link.message().await;
+        if !matches!(answer, WorkMessage::Queue { .. }) {
+            link.end().await;
+            return matches!(answer, WorkMessage::Pack(_));
+        }
+    }
+}
+
+#[actix_rt::test]
+async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
+    let (peer, evil, service) = (Machine::new(), Machine::new(), service());
+    peer.done(&["approve", &evil.pem()]);
+    Lan::new().start(&peer);
+    announce(&evil, &service, &peer);
+    until("the address is heard", || peer.peer(&key(&evil).to_string())["address"].is_string());
+    let mut client = connect(&evil, &peer).await.unwrap();
+    let again = refer_in_vain(&mut client, key(&evil)).await;
+    assert!(service.accept().is_err(), "the service was dialled");
+    client.say(again);
+    assert_eq!(client.refusal().await, "a second source of one blob");
+}
+
+#[actix_rt::test]
+async fn a_client_cannot_make_a_peer_dial_its_own_loopback() {
+    let (lan, peer, evil) = (Lan::new(), Machine::new(), Machine::new());
+    befriend(&peer, &evil);
+    lan.start_on(&peer, "0.0.0.0");
+    lan.start(&evil);
+    until_usable(&peer, &evil);
+    refer_in_vain(&mut connect(&evil, &peer).await.unwrap(), key(&evil)).await;
+    until_logged(&peer, "has a loopback address");
+}
+
+#[actix_rt::test]
+async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
+    let [holder, owner, friend, evil] = [(); 4].map(|()| Machine::new());
+    for client in [&owner, &friend, &evil] {
+        holder.done(&["approve", &client.pem()]);
+    }
+    holder.start(&[]);
+    let issue = |by: &Machine, job: &Client, to| {
+        Ticket::issue(by.home().identity().unwrap().signing_key(), &job.exporter, key(to))
+    };
+    let (files, secret) = large("s");
+    let mut job = connect(&owner, &holder).await.unwrap();
+    job.ready(&files).await;
+    let ticket = issue(&owner, &job, &friend);
+    assert!(serves(&holder, &friend, secret, &ticket).await);
+    for bad in [&Ticket::default(), &ticket, &issue(&evil, &job, &evil)] {
+        assert!(!serves(&holder, &evil, secret, bad).await);
+    }
+    job.done().await;
+    let mut job = connect(&owner, &holder).await.unwrap();
+    job.ready(&files).await;
+    assert!(!serves(&holder, &friend, secret, &ticket).await, "the ticket is for an earlier job");
+    job.done().await;
+    let mut job = connect(&evil, &holder).await.unwrap();
+    job.ready(&Files::new(&[])).await;
+    assert!(!serves(&holder, &evil, secret, &issue(&evil, &job, &evil)).await, "not a blob of this job");
+}
+
+#[test]
+fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
+    let (lan, peer, owner) = (Lan::new(), Machine::new(), Machine::new());
+    befriend(&peer, &owner);
+    let thief = stolen_from(&owner);
+    [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
+    until_warned(
+        &peer,
+        &format!("key {} was used in two places at once, 127.0.0.1 and", key(&owner).short()),
+    );
+    for twin in [&owner, &thief] {
+        // The peer says so only while it has links to both.
+        until_logged(twin, &format!("also used at 127.0.0.1, says {}", key(&peer).short()));
+        until_usable(twin, &peer);
+    }
+    peer.done(&["revoke", &owner.name()]);
+    until("the warning goes with the key", || !peer.done(&["status"]).contains("two places"));
+}
+
+#[test]
+fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
+    let (lan, owner, service) = (Lan::new(), Machine::new(), service());
+    let thief = stolen_from(&owner);
+    lan.start(&owner);
+    announce(&owner, &service, &owner);
+    until("the sender is asked for proof", || service.accept().is_ok());
+    assert!(!owner.done(&["status"]).contains("also used"));
+    lan.start(&thief);
+    for twin in [&owner, &thief] {
+        until_warned(twin, "this machine's key was also used at 127.0.0.1;");
+        assert_eq!(status(twin)["peers"], serde_json::json!([]));
+    }
+}
+
+#[actix_rt::test]
+async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
+    let (lan, [peer, owner, late]) = (Lan::new(), [(); 3].map(|()| Machine::new()));
+    befriend(&peer, &owner);
+    befriend(&peer, &late);
+    befriend(&late, &owner);
+    fs::write(peer.path("peerd.toml"), "[trust]\ntransitive = false\n").unwrap();
+    let thief = stolen_from(&owner);
+    lan.start(&peer);
+    assert!(admits(&peer, &thief).await);
+    // The peer misses the key in between.
+    owner.done(&["rotate"]);
+    assert!(owner.done(&["rotate"]).contains(&format!("new key: {}", owner.name())));
+    lan.start(&owner);
+    until_usable(&peer, &owner);
+    until_usable(&owner, &peer);
+    assert!(!admits(&peer, &thief).await && !admits(&owner, &thief).await);
+    owner.refused(&["rotate"], 1, &["peerd stop"]);
+    // A machine that never meets the new key learns of it from what the peer has on disk.
+    owner.done(&["stop"]);
+    peer.done(&["stop"]);
+    lan.start(&peer);
+    lan.start(&late);
+    until("the handovers have spread", || late.peer(&key(&owner).to_string())["i_trust"] == true);
+    assert!(admits(&late, &owner).await && !admits(&late, &thief).await);
+    late.refused(&["approve", &thief.pem()], 1, &["replaced by"]);
+}
+
+#[actix_rt::test]
+async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
+    let (lan, peer, owner) = (Lan::new(), Machine::new(), Machine::new());
+    befriend(&peer, &owner);
+    let thief = stolen_from(&owner);
+    thief.done(&["rotate"]);
+    lan.start(&peer);
+    lan.start(&thief);
+    until_usable(&peer, &thief);
+    owner.done(&["rotate"]);
+    lan.start(&owner);
+    until_warned(&peer, "one of two keys that claim to replace");
+    assert!(!admits(&peer, &thief).await && !admits(&peer, &owner).await);
+    peer.done(&["approve", &owner.pem()]);
+    until_warned(&owner, "was also replaced elsewhere");
+    assert!(admits(&peer, &owner).await && !admits(&peer, &thief).await && !admits(&owner, &thief).await);
+}
+
+#[actix_rt::test]
+async fn a_revoked_key_does_not_return_by_rotating_even_through_a_friend() {
+    let (lan, [peer, friend, evil]) = (Lan::new(), [(); 3].map(|()| Machine::new()));
+    befriend(&peer, &friend);
+    befriend(&peer, &evil);
+    befriend(&friend, &evil);
+    let old = evil.name();
+    peer.done(&["revoke", &old]);
+    evil.done(&["rotate"]);
+    [&peer, &friend, &evil].into_iter().for_each(|machine| lan.start(machine));
+    until_usable(&friend, &evil);
+    until_usable(&peer, &friend);
+    until("the handover arrives", || peer.path(&format!("trusted/{old}.handover")).exists());
+    assert_ne!(peer.peer(&evil.name())["i_trust"], true);
+    assert!(!admits(&peer, &evil).await && admits(&friend, &evil).await);
+    friend.done(&["revoke", &old]);
+    assert!(!admits(&friend, &evil).await, "revoked after the rotation");
+}
