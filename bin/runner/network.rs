@@ -29,6 +29,8 @@ use crate::runner::settings::Settings;
 
 /// How long the daemon may take to answer; tests then start without it.
 const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same if the user has asked for its peers: a busy machine needs them most.
+const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the first test waits for durations from the daemon.
 const DURATIONS_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long a run lasts before it asks peers, in seconds; the default of `--network-min-seconds`.
@@ -151,7 +153,9 @@ impl Network {
         asked_for: bool,
     ) -> Result<Option<Found>, String> {
         let named = &request.settings.peer;
-        let asked = self.ask_daemon(home, identity, request.jobs).await;
+        let is_needed = named.is_empty() && (asked_for || request.settings.network_min_seconds == Some(0));
+        let patience = if is_needed { NEEDED_DAEMON_TIMEOUT } else { DAEMON_TIMEOUT };
+        let asked = self.ask_daemon(home, identity, request.jobs, patience).await;
         if !named.is_empty() {
             // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
             if let Err(DaemonUnavailable { reason, .. }) = asked {
@@ -223,6 +227,7 @@ impl Network {
         home: &Home,
         identity: &Identity,
         jobs: usize,
+        patience: Duration,
     ) -> Result<Vec<PeerView>, DaemonUnavailable> {
         let other = |reason: String| DaemonUnavailable { not_running: false, reason };
         let address = match home.ports() {
@@ -238,7 +243,7 @@ impl Network {
             let peers = client.peers().await;
             Ok((client, peers))
         };
-        match tokio::time::timeout(DAEMON_TIMEOUT, asking).await {
+        match tokio::time::timeout(patience, asking).await {
             Ok(Ok((client, peers))) => {
                 let known = peers.as_deref().unwrap_or_default();
                 self.daemon = Some(DaemonSession::start(client, known));
@@ -249,7 +254,7 @@ impl Network {
             }
             Ok(Err(error @ ConnectError::OtherIdentity { .. })) => Err(other(other_identity(home, &error))),
             Ok(Err(error)) => Err(other(error.to_string())),
-            Err(_) => Err(other(no_answer(&address))),
+            Err(_) => Err(other(no_answer(&address, patience))),
         }
     }
 }
@@ -393,8 +398,8 @@ fn other_identity(home: &Home, error: &ConnectError) -> String {
     format!("{error} (this home is {})", home.path().display())
 }
 
-fn no_answer(address: &Endpoint) -> String {
-    format!("the peerd at {address} did not answer within {} ms", DAEMON_TIMEOUT.as_millis())
+fn no_answer(address: &Endpoint, patience: Duration) -> String {
+    format!("the peerd at {address} did not answer within {} ms", patience.as_millis())
 }
 
 #[cfg(test)]
