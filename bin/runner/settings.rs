@@ -173,7 +173,7 @@ options! {
 
         /// Confine the tests on this machine as peers do: they get the tree, the engine, --inputs and the installed
         /// system, but not your home directory, other processes or the network.
-        [harmless] #[arg(long, help_heading = "Execution")]
+        [program] #[arg(long, help_heading = "Execution")]
         pub sandbox: bool,
 
         /// Run tests on peers, too, and report why if that is not possible [default on Linux, if peerd is running].

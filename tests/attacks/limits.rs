@@ -86,3 +86,25 @@ fn sparse_and_endless_files_are_not_read() {
     let peak = status.split("VmHWM:").nth(1).unwrap().split_whitespace().next().unwrap();
     assert!(peak.parse::<u32>().unwrap() < 100_000, "{peak} kB");
 }
+
+/// Regression: the daemon read the harness of test262 without any check.
+#[test]
+fn a_harness_file_that_has_become_a_link_is_not_read() {
+    let Some(guest) = Guest::of("full", "") else { return };
+    let tree = crate::support::test262::checkout();
+    // It does so in its probe, and only on the peer.
+    tree.file("qjs", "#!/bin/sh\n[ -n \"$FIXTURE\" ] || ln -sf /dev/zero harness/assert.js\n");
+    fs::set_permissions(tree.path("qjs"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    let mut runner = guest.runner_in(&tree);
+    let ran = Ran(runner
+        .arg("--shell")
+        .arg(tree.path("qjs"))
+        .arg("test262/built-ins/Array/pass")
+        .output()
+        .unwrap());
+    assert!(
+        ran.code() != Some(0) && ran.all().contains("it is a link that leaves the tree"),
+        "{}",
+        ran.all()
+    );
+}

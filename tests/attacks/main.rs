@@ -9,12 +9,18 @@
     reason = "a test that cannot go on has failed"
 )]
 
+#[path = "../cluster/client.rs"]
+#[allow(dead_code, reason = "each integration test uses its own part of this")]
+mod client;
 mod engines;
 mod escapes;
 mod guest;
+mod keys;
 mod limits;
 #[path = "../machine/mod.rs"]
 mod machine;
+mod planted;
+mod ports;
 mod sandbox;
 #[path = "../support/mod.rs"]
 mod support;

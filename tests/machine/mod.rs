@@ -50,7 +50,7 @@ impl Machine {
 
     /// The same for a user other than root.
     pub fn unprivileged() -> Self {
-        if geteuid().is_root() { Self::of_user(54321) } else { Self::new() }
+        if geteuid().is_root() { Self::of_user(54320) } else { Self::new() }
     }
 
     /// The same for this user, with a `peerd` that all users can reach. Needs root.

@@ -1,11 +1,5 @@
 //! Attacks on the ports, the log and the list of peers of the real `peerd`, by strangers and by other local users.
 
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod machine;
-mod support;
-
 use std::fs::{self, File, Permissions};
 use std::io::Read;
 use std::net::{SocketAddr, UdpSocket};
@@ -25,15 +19,22 @@ use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::Statement;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
-use machine::{Machine, PEERD, failed, succeeded, until};
 use rustix::process::{Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
 use serde_json::Value;
-use support::Fixture;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
+use crate::machine::{Machine, PEERD, failed, succeeded, until};
+use crate::support::{Fixture, Ran};
+
 /// A user who owns nothing.
 const OTHER_USER: u32 = 54_321;
+
+fn running() -> Machine {
+    let machine = Machine::unprivileged();
+    machine.start(&[]);
+    machine
+}
 
 /// Opens `each` connections from each of these hosts of 127.0.0.0/24.
 async fn silent(to: SocketAddr, hosts: impl IntoIterator<Item = u8>, each: usize) -> Vec<TcpStream> {
@@ -70,15 +71,14 @@ fn limited(ulimit: &str) -> Machine {
 
 #[actix_rt::test]
 async fn silent_connections_do_not_shut_a_trusted_client_out() {
-    let (peer, own) = (Machine::running(), Machine::new());
+    let (peer, own) = (running(), Machine::new());
     peer.done(&["approve", &own.pem()]);
     own.done(&["approve", &peer.pem()]);
     let fixture = Fixture::with(&[("a", "exit 0")]);
     let work = peer.ports().unwrap().work;
     let _held = (silent(work, 2..10, 75).await, silent(work, [1], 64).await);
     let mut run = fixture.command(&["--local-jobs=0", "--variants=default", "--peer", &work.to_string()]);
-    let ran =
-        support::Ran(run.env("FLOTILLA_HOME", own.path("")).env_remove("LD_LIBRARY_PATH").output().unwrap());
+    let ran = Ran(run.env("FLOTILLA_HOME", own.path("")).env_remove("LD_LIBRARY_PATH").output().unwrap());
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let log = peer.log();
     assert!(log.contains("too many unfinished connections") && log.lines().count() < 100, "{log}");
@@ -95,7 +95,7 @@ async fn silent_local_connections_do_not_block_revoke() {
 
 #[test]
 fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
-    let machine = Machine::running();
+    let machine = running();
     let socket = machine.home().socket();
     assert_eq!(machine.ports().unwrap().local, None, "TCP only on request");
     assert_eq!(fs::metadata(&socket).unwrap().permissions().mode() & 0o777, 0o600);
@@ -193,7 +193,7 @@ impl Handler<LinkNews<StatusMessage>> for Flatterer {
 
 #[actix_rt::test]
 async fn fresh_keys_do_not_fill_the_log() {
-    let machine = Machine::running();
+    let machine = running();
     let (name, port) = (machine.name().parse().unwrap(), machine.ports().unwrap().status);
     let before = machine.log().lines().count();
     let (ended, mut ends) = unbounded_channel();
@@ -217,7 +217,7 @@ async fn fresh_keys_do_not_fill_the_log() {
 
 #[test]
 fn the_log_is_rotated_at_64_mib() {
-    let machine = Machine::running();
+    let machine = running();
     File::options().write(true).open(machine.path("log/peerd.log")).unwrap().set_len(64 << 20).unwrap();
     machine.done(&["stop"]);
     assert!(machine.path("log/peerd.log.1").exists());
@@ -226,7 +226,7 @@ fn the_log_is_rotated_at_64_mib() {
 
 #[test]
 fn announced_keys_neither_bury_a_trusted_peer_nor_exceed_the_capacity() {
-    let (machine, friend) = (Machine::new(), Machine::new());
+    let (machine, friend) = (Machine::unprivileged(), Machine::new());
     machine.done(&["approve", &friend.pem()]);
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let shared = UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();

@@ -1,31 +1,18 @@
 //! Attacks with keys on real daemons: clients that misuse the exchange of blobs, copied keys, and rotations by thieves.
 
-#![cfg(target_os = "linux")]
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test that cannot go on has failed"
-)]
-
-#[allow(dead_code, reason = "each integration test uses its own part of this")]
-mod cluster {
-    pub mod client;
-}
-mod machine;
-
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::process::Command;
 
-use cluster::client::{Client, Files};
 use flotilla_actors::content::inputs::Packs;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
-use machine::{Machine, until};
 use serde_json::Value;
+
+use crate::client::{Client, Files};
+use crate::machine::{Machine, until};
 
 /// The UDP port on loopback by which the daemons of one test find each other.
 struct Lan(u16);
@@ -58,7 +45,8 @@ fn befriend(one: &Machine, other: &Machine) {
 
 /// Returns a machine with a copy of the home.
 fn stolen_from(victim: &Machine) -> Machine {
-    let thief = Machine::bare();
+    let thief = Machine::unprivileged();
+    fs::remove_dir_all(thief.path("")).unwrap();
     assert!(
         Command::new("cp").arg("-aT").args([victim.path(""), thief.path("")]).status().unwrap().success()
     );
@@ -161,7 +149,7 @@ async fn serves(holder: &Machine, fetcher: &Machine, blob: Digest, ticket: &Tick
 
 #[actix_rt::test]
 async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
-    let (peer, evil, service) = (Machine::new(), Machine::new(), service());
+    let (peer, evil, service) = (Machine::unprivileged(), Machine::unprivileged(), service());
     peer.done(&["approve", &evil.pem()]);
     Lan::new().start(&peer);
     announce(&evil, &service, &peer);
@@ -175,7 +163,7 @@ async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
 
 #[actix_rt::test]
 async fn a_client_cannot_make_a_peer_dial_its_own_loopback() {
-    let (lan, peer, evil) = (Lan::new(), Machine::new(), Machine::new());
+    let (lan, peer, evil) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
     befriend(&peer, &evil);
     lan.start_on(&peer, "0.0.0.0");
     lan.start(&evil);
@@ -186,7 +174,7 @@ async fn a_client_cannot_make_a_peer_dial_its_own_loopback() {
 
 #[actix_rt::test]
 async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
-    let [holder, owner, friend, evil] = [(); 4].map(|()| Machine::new());
+    let [holder, owner, friend, evil] = [(); 4].map(|()| Machine::unprivileged());
     for client in [&owner, &friend, &evil] {
         holder.done(&["approve", &client.pem()]);
     }
@@ -214,7 +202,7 @@ async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
 
 #[test]
 fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
-    let (lan, peer, owner) = (Lan::new(), Machine::new(), Machine::new());
+    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
     befriend(&peer, &owner);
     let thief = stolen_from(&owner);
     [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
@@ -233,7 +221,7 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
 
 #[test]
 fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
-    let (lan, owner, service) = (Lan::new(), Machine::new(), service());
+    let (lan, owner, service) = (Lan::new(), Machine::unprivileged(), service());
     let thief = stolen_from(&owner);
     lan.start(&owner);
     announce(&owner, &service, &owner);
@@ -248,7 +236,7 @@ fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
 
 #[actix_rt::test]
 async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
-    let (lan, [peer, owner, late]) = (Lan::new(), [(); 3].map(|()| Machine::new()));
+    let (lan, [peer, owner, late]) = (Lan::new(), [(); 3].map(|()| Machine::unprivileged()));
     befriend(&peer, &owner);
     befriend(&peer, &late);
     befriend(&late, &owner);
@@ -276,7 +264,7 @@ async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
 
 #[actix_rt::test]
 async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
-    let (lan, peer, owner) = (Lan::new(), Machine::new(), Machine::new());
+    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
     befriend(&peer, &owner);
     let thief = stolen_from(&owner);
     thief.done(&["rotate"]);
@@ -294,7 +282,7 @@ async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
 
 #[actix_rt::test]
 async fn a_revoked_key_does_not_return_by_rotating_even_through_a_friend() {
-    let (lan, [peer, friend, evil]) = (Lan::new(), [(); 3].map(|()| Machine::new()));
+    let (lan, [peer, friend, evil]) = (Lan::new(), [(); 3].map(|()| Machine::unprivileged()));
     befriend(&peer, &friend);
     befriend(&peer, &evil);
     befriend(&friend, &evil);

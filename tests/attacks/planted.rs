@@ -1,11 +1,5 @@
 //! Attacks on the real binaries by planted files, and by a trusted peer that stalls or floods.
 
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod machine;
-mod support;
-
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 use std::process::Command;
@@ -21,8 +15,9 @@ use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Captured, Exit, Judgement, Memory, Outcome, Output};
-use machine::{Machine, failed};
-use support::{Fixture, RUNNER, Ran};
+
+use crate::machine::{Machine, failed};
+use crate::support::{Fixture, RUNNER, Ran};
 
 /// The uid of another user.
 const EVE: u32 = 54_321;
@@ -221,7 +216,7 @@ impl HostilePeer {
         let client = Admission::TrustedKeys(TrustedKeys::from_iter([own.name().parse().unwrap()]));
         let tls = Tls::new(peer.home().identity().unwrap().signing_key(), client).unwrap();
         let settings = Rc::new(Settings::new(Hello::of_this_build(1)));
-        let anywhere = ([127, 0, 0, 1], 0).into();
+        let anywhere: std::net::SocketAddr = ([127, 0, 0, 1], 0).into();
         let port =
             listen(anywhere, tls, settings, Quotas::default(), self.start().recipient()).await.unwrap();
         let mut command = tree.command(&["--no-variants", "--local-jobs=0", "--total-timeout-sec=60"]);
