@@ -208,7 +208,7 @@ fn a_tree_that_is_not_v8s_has_neither_architecture_nor_a_built_in_shell() {
     let ran = run(&["--no-network"]);
     assert!(ran.stdout().starts_with("Running tests with /bin/sh\n"), "{}", ran.all());
     let history = run(&["history", "slowest"]);
-    assert!(history.stdout().starts_with("the suites' own programs:\n"), "{}", history.all());
+    assert!(history.stdout().starts_with("custom suites:\n"), "{}", history.all());
 }
 
 #[test]

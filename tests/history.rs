@@ -330,7 +330,8 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
     run(&tree);
     let flaky = recall(&tree, &["flaky"]);
     assert_eq!(told(&flaky), ["by-itself"], "{}", flaky.all());
-    let said = "mjsunit/by-itself (default): changed once without any other change; 4 runs, 3 unexpected\n";
+    let said = "mjsunit/by-itself (default): outcome changed once with the same test and engine; \
+                4 runs, 3 unexpected\n";
     assert!(flaky.stdout().contains(said), "{}", flaky.all());
     assert_eq!(told(&recall(&tree, &["flaky", "mjsunit/by-itself (default)"])), ["by-itself"]);
     assert_eq!(told(&recall(&tree, &["flaky", "mjsunit/by-itself (stress)"])), [] as [&str; 0]);

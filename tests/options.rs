@@ -324,7 +324,7 @@ fn expected_files_become_what_tests_print() {
     let ran = tree.run(&["message", "--regenerate-expected-files"]);
     let out = ran.stdout();
     assert!(out.contains("Updated test/message/new.out\n"), "{}", ran.all());
-    assert!(out.contains("Not updated for message/crash (default): it crashed.\n"), "{out}");
+    assert!(out.contains("Not updated: message/crash (default) crashed.\n"), "{out}");
     assert_eq!(lines(&ran, "Updated ").len(), 1, "{out}");
     assert_eq!(expected("new"), "# Copyright\n\n*%(basename)s:3: 50%% new\n");
     assert_eq!((expected("same"), expected("crash")), ("one\n".into(), "old\n".into()));
@@ -378,4 +378,21 @@ fn behind_a_prefix_the_engine_need_not_be_executable_but_must_be_there() {
     let ran = tree.run(&["--command-prefix=/bin/sh", "--shell", d8.to_str().unwrap()]);
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
     assert!(ran.stderr().contains("out/d8 "), "{}", ran.all());
+}
+
+#[test]
+fn what_cannot_work_is_refused_before_the_run() {
+    let tree = Fixture::with(&[("a", ":")]);
+    for (args, code, reason) in [
+        (["--write-expectations", "k.toml"], 2, "k.toml would be read in another format"),
+        (["--write-expectations", "k.status"], 2, "k.status would be read in another format"),
+        (["--conformance", "c.md"], 2, "--conformance works only in a checkout of test262"),
+        (["-j1", "history"], 2, "'history' is a subcommand and must come first"),
+        (["--shell", "no-such-d8"], 5, "the shell no-such-d8 was not found in PATH"),
+        (["--shell", "./no-such-d8"], 5, "/no-such-d8 does not exist"),
+    ] {
+        let ran = Ran(tree.command(&args).current_dir(tree.root()).output().unwrap());
+        assert_eq!((ran.code(), ran.stdout().as_str()), (Some(code), ""), "{}", ran.all());
+        assert!(ran.stderr().contains(reason), "{}", ran.all());
+    }
 }

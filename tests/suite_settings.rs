@@ -215,9 +215,9 @@ fn expected_files_of_own_suites_are_updated_and_created() {
         &ran,
         1,
         &[
-            "Updated test/own/out/changed.txt\nUpdated test/own/out/missing.txt\n2 expected files changed.\n",
-            "Not updated for own/crash (default): it crashed.\n",
-            "Not updated for own/exit (default): ended with exit code 2.\n",
+            "Updated test/own/out/changed.txt\nCreated test/own/out/missing.txt\n2 expected files changed.\n",
+            "Not updated: own/crash (default) crashed.\n",
+            "Not updated: own/exit (default): ended with exit code 2.\n",
         ],
     );
     let all = ["same", "changed", "missing", "crash", "exit"].map(expected);
@@ -252,7 +252,7 @@ fn no_expected_file_is_passed_over_in_silence() {
         tree.file(&format!("test/own/out/{name}.txt"), "old\n");
     }
     let ran = tree.run(&["own/fails*", "--update"]);
-    says(&ran, 0, &["Not updated for own/fails (default): it is expected to fail.\nNo expected file"]);
+    says(&ran, 0, &["Not updated: own/fails (default) is expected to fail.\nNo expected file"]);
     mkfifoat(CWD, tree.path("test/own/out/pipe.txt"), Mode::RUSR | Mode::WUSR).unwrap();
     symlink("circle.txt", tree.path("test/own/out/circle.txt")).unwrap();
     for (name, why) in [("pipe", "it is not a regular file"), ("circle", "Too many levels of symbolic links")]
@@ -270,4 +270,34 @@ fn a_file_is_left_alone_if_its_test_prints_something_else_each_time() {
     says(&ran, 1, &["another run of the test printed something else", "No expected files changed."]);
     says(&tree.run(&["own", "--update", "--rerun-failures-count=1"]), 1, &["No expected files changed."]);
     assert_eq!(fs::read_to_string(tree.path("test/own/out/a.txt")).unwrap(), "old\n");
+}
+
+#[test]
+fn an_update_makes_no_test_flaky() {
+    let tree = own(COMPARED, &[("z", "echo new")]);
+    tree.file("test/own/out/z.txt", "old\n");
+    says(&tree.run(&["own/z", "--update"]), 1, &["Updated "]);
+    says(&tree.run(&["own/z"]), 0, &[]);
+    let mut history = std::process::Command::new(support::RUNNER);
+    history.args(["history", "flaky", "--no-config", "--root"]).arg(tree.root());
+    let flaky = Ran(history.env("XDG_CACHE_HOME", tree.path("cache")).output().unwrap());
+    assert!(flaky.code() == Some(0) && !flaky.stdout().contains("own/z"), "{}", flaky.all());
+}
+
+#[test]
+fn a_printed_name_means_its_test_and_a_path_its_file_or_directory() {
+    let tree = own("", &[("ok", ":"), ("ok.sh", "exit 1"), ("ok/in", ":"), ("\u{feff}b", "exit 1")]);
+    tree.file("test/own/suite.toml", SCRIPTS.replace("*.sh", "**/*.sh"));
+    let listed = |args: &[&str]| tree.run(&[&["--list"], args].concat()).stdout();
+    let all = listed(&["own"]);
+    assert!(all.contains(r#""own/\u{feff}b" (default)"#), "{all}");
+    for line in all.split_inclusive('\n') {
+        assert_eq!(listed(&[line.trim_end()]), line);
+        assert_eq!(listed(&["own", "--exclude", line.trim_end()]), all.replace(line, ""));
+    }
+    assert_eq!(listed(&["test/own/ok.sh"]), "own/ok (default)\n");
+    assert_eq!(listed(&["test/own/ok"]), "own/ok/in (default)\n");
+    let list = tree.path("known.txt").display().to_string();
+    says(&tree.run(&["own", "--write-expectations", &list]), 1, &[]);
+    says(&tree.run(&["own", "--expectations", &list]), 0, &["2 passed, 2 failed as expected"]);
 }

@@ -6,7 +6,7 @@ mod support;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -30,7 +30,7 @@ fn outcomes(tree: &Fixture, args: &[&str]) -> (Ran, BTreeMap<String, bool>) {
 fn fake_shell(tree: &Fixture) -> PathBuf {
     let shell = tree.path("fake");
     // The shell runs nothing: the content of a test's file decides.
-    fs::write(&shell, "#!/bin/sh\n[ \"$1\" = --run ] || exit 0\ngrep -q sameValue.1,.2 \"$2\" && { echo 'Oops TypeError: no' >&2; exit 3; }\nexit 0\n").unwrap();
+    fs::write(&shell, "#!/bin/sh\n[ \"$1\" = --run ] || exit 0\necho Test262:HarnessLoaded\ngrep -q sameValue.1,.2 \"$2\" && { echo 'Oops TypeError: no' >&2; exit 3; }\nexit 0\n").unwrap();
     fs::set_permissions(&shell, fs::Permissions::from_mode(0o755)).unwrap();
     tree.file(
         "fake.toml",
@@ -175,6 +175,77 @@ fn a_shell_that_does_not_load_its_host_ends_the_run() {
         "runner: the host d8 does not load on this shell: host.js:3: SyntaxError: Unexpected token {";
     assert!(ran.stderr().contains(reason), "{}", ran.all());
     assert!(!ran.stdout().contains("FAIL"), "{}", ran.all());
+}
+
+#[test]
+fn no_test_passes_on_a_shell_that_runs_nothing() {
+    let tree = checkout();
+    for (host, script, test) in [
+        ("hermes", "echo '/x/h.js:1:1: error: bad' >&2; exit 1", "language/parse"),
+        ("d8", "exit 0", "built-ins/Array/pass"),
+    ] {
+        // A file that is called like the kind is no host file.
+        tree.file(host, format!("#!/bin/sh\n{script}\n"));
+        fs::set_permissions(tree.path(host), fs::Permissions::from_mode(0o755)).unwrap();
+        let mut command = tree.command(&["--no-history", "--shell", host, "--host", host, test]);
+        let ran = Ran(command.current_dir(tree.root()).output().unwrap());
+        assert_eq!(ran.code(), Some(5), "{}", ran.all());
+        assert!(ran.stderr().contains(&format!("the host {host} does not load")), "{}", ran.all());
+    }
+}
+
+#[test]
+fn the_trial_has_the_extra_flags_but_not_the_limit_on_output() {
+    let shell = ["--shell", RUNNER, "--host=builtin", "--extra-flags=shell", "--max-output=4"];
+    let ran = checkout().run(&[&shell[..], &["built-ins/Array/pass"]].concat());
+    assert_eq!(ran.code(), Some(0), "{}", ran.all());
+}
+
+#[test]
+fn a_module_that_never_finishes_fails() {
+    let tree = checkout();
+    tree.file("test/x/waits.js", "/*---\nflags: [module]\n---*/\nawait new Promise(() => {}); throw 1;");
+    tree.file("test/x/ends.js", "/*---\nflags: [module]\n---*/\nawait 1;");
+    let node = which::which("node").map(|_| "node").inspect_err(|_| skipped("node"));
+    for shell in ["builtin"].into_iter().chain(node) {
+        let (ran, found) = outcomes(&tree, &["--shell", shell, "x"]);
+        assert_eq!(found.into_values().collect::<Vec<_>>(), [true, false], "{}", ran.all());
+        assert!(ran.stdout().contains("the module never finished"), "{}", ran.all());
+    }
+}
+
+#[test]
+fn a_link_out_of_the_harness_is_refused_unless_the_harness_is_made_of_links() {
+    let tree = checkout();
+    let with_link = |name: &str| {
+        let file = tree.path("harness").join(name);
+        fs::rename(&file, tree.path(name)).unwrap();
+        symlink(format!("../{name}"), file).unwrap();
+        tree.run(&["--no-history", "built-ins/Array/includes"])
+    };
+    let ran = with_link("more.js");
+    assert!(ran.stdout().contains("the include 'more.js' is a link out of harness/"), "{}", ran.all());
+    assert_eq!((ran.code(), with_link("assert.js").code()), (Some(1), Some(0)));
+}
+
+#[test]
+fn the_harness_is_checked_in_v8s_layout_too() {
+    let tree = Fixture::new();
+    tree.copy("tests/demo/test/test262", "test/test262");
+    tree.file("test/test262/test262.status", "[]");
+    tree.file("test/test262/data/o.js", "");
+    tree.file("test/test262/data/harness/unparsable.js", "var = ;");
+    tree.file("test/test262/data/harness/throws.js", "throw new SyntaxError('x');");
+    for (include, reason) in [
+        ("../o.js", "the include '../o.js' is not below harness/"),
+        ("unparsable.js", "the harness did not load: the error is in unparsable.js"),
+        ("throws.js", "the harness did not load: the error is in throws.js"),
+    ] {
+        let matter = format!("negative:\n  phase: parse\n  type: SyntaxError\nincludes: [{include}]");
+        tree.file("test/test262/data/test/x.js", format!("/*---\n{matter}\n---*/\nvar = ;\n"));
+        let ran = tree.run(&["--no-history", "--shell=builtin", "test262/x"]);
+        assert!(ran.code() == Some(1) && ran.stdout().contains(reason), "{}", ran.all());
+    }
 }
 
 /// V8 5.4 lacks all that the first script takes away.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Entry};
+use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Description, FilterFacts, Listings, OpenError, Options, Products, TestFilter, Wanted};
 
 use crate::report::{Console, random_order};
@@ -23,11 +24,12 @@ use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
 use crate::runner::unstarted::Unstarted;
-use crate::runner::{choosing, list, overview, rerun};
+use crate::runner::{choosing, list, overview, rerun, subcommand};
 
 /// Runs the command line. Returns the exit code.
 pub fn main(cli: Cli) -> u8 {
-    match execute(cli) {
+    let shell = cli.settings.shell.clone();
+    match execute(cli).map_err(|error| error.explained(shell.as_deref())) {
         Ok(code) => code,
         // The reader of a list has closed the pipe (`runner --list | head`): not an error.
         Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
@@ -74,6 +76,9 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     if cli.lists() {
         SignalWatch::start(signals::exit_code)?.arm();
         return once(&cli, &settings, &root, &chosen, only, &Purpose::Look);
+    }
+    if let Some(path) = settings.write_expectations.as_ref().filter(|path| !may_be_plain_list(path)) {
+        return Err(AppError::NoListName(path.clone()));
     }
     let unstarted = Unstarted::new(&settings, &cli.control, &root);
     let interrupted = unstarted.clone();
@@ -159,6 +164,12 @@ fn all_match(
 ) -> Result<(), AppError> {
     let mut unmatched = tree.unmatched();
     names.retain_unmatched(&mut unmatched, |one| &one.selector);
+    // In a tree that is one suite, such a word is taken for a test.
+    if let Some(one) =
+        unmatched.iter().find(|one| subcommand::NAMES.contains(&one.selector.as_str()) && tree.has_labels())
+    {
+        return Err(AppError::LateSubcommand(one.selector.clone()));
+    }
     let (not_excluded, idle) = tree.idle_exclusions();
     let excluded = not_excluded.iter().map(|one| format!("--exclude: {}", left_out::no_test(one)));
     let lines: Vec<String> = unmatched.iter().map(left_out::no_test).chain(excluded).collect();
@@ -276,7 +287,7 @@ fn once(
         let is_whole = cli.tests.is_empty() && options.shard.is_none() && !cli.choosing.narrows();
         cases = again::only_last(cases, last, is_whole).ok_or(OpenError::NothingFailed)?;
     }
-    tree.check_engines()?;
+    check_runnable(cli, &tree)?;
     let signals = match purpose {
         Purpose::Run(signals) => signals.clone(),
         Purpose::Debug(debugger, signals) => {
@@ -322,6 +333,14 @@ fn once(
         rerun: rerun::command(command_line()),
     })?;
     Ok(left_out::exit_code(&tree, settings, code))
+}
+
+/// Fails if the tests cannot run, or cannot give a report that was asked for.
+fn check_runnable(cli: &Cli, tree: &Products) -> Result<(), AppError> {
+    if cli.test262.conformance.is_some() && !tree.has_labels() {
+        return Err(AppError::NoConformance);
+    }
+    Ok(tree.check_engines()?)
 }
 
 /// Returns the absolute form of a path, or the path as it is if the current directory is gone.

@@ -184,9 +184,11 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     settings.expectations = settings.expectations.into_iter().map(absolute).collect();
     settings.shell_dir = settings.shell_dir.map(absolute);
     // Either a file, or the name of a kind of host.
-    let host = settings.host.map(|host| match Path::new(&host).is_file() {
-        true => text("host", absolute(host.into())),
-        false => Ok(host),
+    let host = settings.host.map(|host| {
+        match !flotilla_suites::Host::is_kind(&host) && Path::new(&host).is_file() {
+            true => text("host", absolute(host.into())),
+            false => Ok(host),
+        }
     });
     settings.host = host.transpose()?;
     let shell = settings.shell.map(|shell| match shell.as_str() {

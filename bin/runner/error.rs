@@ -1,11 +1,11 @@
 //! The errors that end `runner` before any test runs.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_actors::RunError;
 use flotilla_actors::history::DatabaseError;
-use flotilla_suites::{OpenError, ProductsError};
+use flotilla_suites::{EngineError, OpenError, ProductsError};
 
 use crate::options::ConfigError;
 use crate::runner::builds::BuildsError;
@@ -13,6 +13,7 @@ use crate::runner::debugger::DebuggerError;
 use crate::runner::owners::ForeignTree;
 use crate::runner::run;
 use crate::runner::special::SpecialError;
+use crate::runner::subcommand;
 
 /// An error that ends the command before any test runs.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +34,7 @@ pub enum AppError {
     #[error("cannot use --filter: {0}")]
     Filter(#[from] flotilla_suites::FilterError),
     #[error("{0}")]
-    Engine(#[from] flotilla_suites::EngineError),
+    Engine(#[from] EngineError),
     #[error(transparent)]
     Builds(#[from] BuildsError),
     #[error("cannot test {product}: {source}")]
@@ -44,6 +45,15 @@ pub enum AppError {
     Special(#[from] SpecialError),
     #[error("--shuffle and --no-sorting cannot be used together")]
     TwoOrders,
+    #[error("'{0}' is a subcommand and must come first: runner {0} ...")]
+    LateSubcommand(String),
+    #[error(
+        "--write-expectations writes a plain list, but {} would be read in another format; use a name such as known.txt",
+        .0.display()
+    )]
+    NoListName(PathBuf),
+    #[error("--conformance works only in a checkout of test262 itself")]
+    NoConformance,
     #[error("invalid shard {run} of {count} ({from})")]
     Shard { run: String, count: String, from: &'static str },
     #[error("{0}")]
@@ -84,6 +94,27 @@ pub enum AppError {
 }
 
 impl AppError {
+    /// Explains the error by what the tree does not know: the subcommands, and `--shell` as it was typed.
+    pub fn explained(self, shell: Option<&str>) -> Self {
+        let is_missing_name = |path: &Path| {
+            shell.is_some_and(|name| {
+                !name.contains('/') && std::path::absolute(name).is_ok_and(|own| own == path)
+            }) && !path.exists()
+        };
+        match self {
+            Self::Open(OpenError::UnknownSuite { name, .. })
+                if subcommand::NAMES.contains(&name.as_str()) =>
+            {
+                Self::LateSubcommand(name)
+            }
+            Self::Engine(EngineError::Unusable { path, suites, .. }) if is_missing_name(&path) => {
+                let (path, reason) = (shell.unwrap_or_default().into(), "was not found in PATH".into());
+                Self::Engine(EngineError::Unusable { path, reason, suites })
+            }
+            other => other,
+        }
+    }
+
     /// Whether reports of an earlier run may still be there, although there was more than a wrong command line: the tests
     /// could not be listed, or not run.
     pub fn leaves_old_reports(&self) -> bool {

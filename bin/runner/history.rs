@@ -73,9 +73,11 @@ impl History {
         tree: &Arc<Products>,
         cases: &Arc<dyn Cases>,
         keeps_unrun: bool,
+        rewrites_expected: bool,
     ) -> Box<dyn Reporter> {
         let repeats = self.repeats;
-        let recorder = self.writer.recorder(move |name| repeats.shared_name(name));
+        let recorder =
+            self.writer.recorder(move |name| repeats.shared_name(name)).rewriting_expected(rewrites_expected);
         // Of tests that run several times, each has probably run.
         if !keeps_unrun || repeats.is_several() {
             return Box::new(recorder);

@@ -285,7 +285,10 @@ fn line(what: HistoryView, test: &KeptTest) -> String {
                 reasons.push(format!("failed, then passed in the same run {}", times(record.flaky)));
             }
             if record.unexplained > 0 {
-                reasons.push(format!("changed {} without any other change", times(record.unexplained)));
+                reasons.push(format!(
+                    "outcome changed {} with the same test and engine",
+                    times(record.unexplained)
+                ));
             }
             let (reasons, failed) = (reasons.join(", "), record.unexpected);
             format!("{}  {name}: {reasons}; {runs}, {failed} unexpected", local(record.last_flaky_at()))

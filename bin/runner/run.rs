@@ -238,8 +238,10 @@ fn reporters(
     reporters.extend(reporters::of_files(settings, control, context, &run.cases, files)?);
     reporters.extend(reporters::of_expectations(settings, root, tree, files)?);
     reporters.extend(reporters::of_logs(settings, control, tree.writes_logs(), files)?);
+    let rewrites = special.regenerate_expected_files;
     // The recorder comes last, so that people do not wait for it.
-    reporters.extend(run.history.as_ref().map(|history| history.recorder(tree, &run.cases, run.first)));
+    reporters
+        .extend(run.history.as_ref().map(|history| history.recorder(tree, &run.cases, run.first, rewrites)));
     Ok(reporters)
 }
 

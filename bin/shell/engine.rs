@@ -181,10 +181,18 @@ impl Realm {
                 let promise: Promise<'_> = evaluation.clone().restore(ctx)?;
                 promise.result::<Value<'_>>().transpose().map(|value| value.is_some())
             })?;
-            if finished || !self.run_task()? {
+            if finished {
                 return Ok(());
             }
+            if !self.run_task()? {
+                break;
+            }
         }
+        if self.host.options.test262 {
+            self.host.output.write(test262::UNSETTLED);
+            return Err(Stop::Threw);
+        }
+        Ok(())
     }
 
     /// Runs the oldest task of `setTimeout`, ignoring its delay. Returns false if no task is left.

@@ -11,6 +11,9 @@ use super::output::Output;
 /// while scripts run. No test creates more than four.
 const MAX_REALMS: usize = 8;
 
+/// The report of a module that waits for ever. No negative test expects an error of this type.
+pub(super) const UNSETTLED: &str = "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n";
+
 /// Creates realms in advance if a source mentions `createRealm`.
 ///
 /// # Errors

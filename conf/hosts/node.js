@@ -242,8 +242,15 @@ function runModule(file, harness) {
   } catch (error) {
     fail("parse", error);
   }
+  // node exits with 0 when nothing is left to do, even if the module still waits.
+  let finished = false;
+  process.on("beforeExit", () => {
+    if (finished) return;
+    say(2, "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n");
+    exit(1);
+  });
   link(module).then(
-    () => module.evaluate().catch((error) => fail("runtime", error)),
+    () => module.evaluate().then(() => { finished = true; }, (error) => fail("runtime", error)),
     (error) => fail("resolution", error),
   );
 }

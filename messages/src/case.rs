@@ -260,14 +260,24 @@ pub struct Trial {
     pub args: Vec<Arg>,
     /// The files that they name.
     pub recipe: Recipe,
-    /// What is wrong if its exit code is not 0; the program's own message follows.
+    /// A line that it must print on stdout.
+    pub marker: Option<String>,
+    /// What is wrong if it fails; the program's own message follows.
     pub failure: String,
 }
 
 impl Trial {
+    /// A trial that times out ends the run, so a short limit for tests does not apply to it.
+    const MIN_TIMEOUT: Duration = Duration::from_secs(10);
+
     /// The trial as a case that runs under the same conditions as `test`.
     pub fn beside(&self, test: &TestCase) -> TestCase {
-        TestCase { args: self.args.clone(), recipe: Some(Box::new(self.recipe.clone())), ..test.clone() }
+        TestCase {
+            args: self.args.clone(),
+            recipe: Some(Box::new(self.recipe.clone())),
+            timeout: test.timeout.max(Self::MIN_TIMEOUT),
+            ..test.clone()
+        }
     }
 }
 

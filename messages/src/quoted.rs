@@ -4,13 +4,15 @@
 
 use std::borrow::Cow;
 
-/// Returns the name as it must be typed to mean this test alone: in quotes if it has control characters or a `*`, or
-/// could be taken for an option, a path, or another test in one of its variants: `a (default)`.
+use crate::untrusted::is_harmful;
+
+/// Returns the name as it must be typed to mean this test alone: in quotes if it has control or invisible characters
+/// or a `*`, or could be taken for an option, a path, or another test in one of its variants: `a (default)`.
 pub fn typed(name: &str) -> Cow<'_, str> {
     if is_plain(name) {
         return Cow::Borrowed(name);
     }
-    let is_special = |c: char| c == '*' || c.is_control();
+    let is_special = |c: char| c == '*' || is_harmful(c);
     let is_path = name.split('/').any(|part| matches!(part, "" | "." | ".."));
     let has_variant = name.ends_with(')') && name.contains(" (");
     match name.starts_with(['"', '-']) || is_path || has_variant || name.contains(is_special) {
@@ -44,7 +46,7 @@ pub fn quote(name: &str) -> String {
         match c {
             '"' | '\\' => quoted.extend(['\\', c]),
             '\n' | '\r' | '\t' => quoted.extend(c.escape_default()),
-            c if c.is_control() => quoted.extend(c.escape_unicode()),
+            c if is_harmful(c) => quoted.extend(c.escape_unicode()),
             c => quoted.push(c),
         }
     }

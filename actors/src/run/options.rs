@@ -64,8 +64,8 @@ pub struct RunOptions {
     /// The command that starts the [reaper](crate::execution::reaper); the run's id is appended. Without one, the tests
     /// outlive this process if it gets SIGKILL.
     pub reaper: Option<Vec<OsString>>,
-    /// The trials of engines that may be unable to run any test. Each runs on this machine when a test of its engine has
-    /// failed.
+    /// The trials of engines that may be unable to run any test. Each runs on this machine before a verdict of its
+    /// engine counts.
     pub trials: Vec<Trial>,
     /// What happens with keys that are typed during the run.
     pub keys: TypedKeys,

@@ -116,7 +116,10 @@ impl Regenerate {
     }
 
     fn leave(&mut self, name: &impl std::fmt::Display, reason: &str) {
-        self.left.push(format!("Not updated for {name}: {reason}."));
+        self.left.push(match reason.strip_prefix("it ") {
+            Some(predicate) => format!("Not updated: {name} {predicate}."),
+            None => format!("Not updated: {name}: {reason}."),
+        });
     }
 
     fn refuse(&self, error: &ReportError) {
@@ -134,11 +137,12 @@ impl Regenerate {
         let mut changed = 0;
         for (path, wanted) in std::mem::take(&mut self.files) {
             let Wanted::New(new) = wanted else { continue };
+            let verb = if path.exists() { "Updated" } else { "Created" };
             match expected_file::write(&self.context.root, &path, &new) {
                 Ok(()) => {
                     changed += 1;
                     let shown = path.strip_prefix(&self.context.root).unwrap_or(&path);
-                    self.console.line(&format!("Updated {}", shown.display()));
+                    self.console.line(&format!("{verb} {}", shown.display()));
                 }
                 Err(error) => self.refuse(&error),
             }

@@ -6,6 +6,7 @@ use regex::Regex;
 
 use super::exit::exit_failure;
 use super::printed::Printed;
+use super::search::First;
 use super::text::quoted;
 use super::too_long::TooLong;
 use crate::outcome::Exit;
@@ -31,6 +32,9 @@ pub(super) fn failure(
 ) -> Result<Option<String>, TooLong> {
     if let Some(expected) = expected {
         let found = stdout.first(&REPORT)?;
+        if let Some(file) = found.as_ref().and_then(broken_harness) {
+            return Ok(Some(format!("the harness did not load: the error is in {file}")));
+        }
         let reported = found.as_ref().and_then(|found| found.captures.get(1));
         let reported =
             reported.map(|kind| kind.as_str().trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c']));
@@ -46,6 +50,27 @@ pub(super) fn failure(
     }
     let incomplete = must_complete && !stdout.says(COMPLETE)?;
     Ok(incomplete.then(|| format!("the output lacks {COMPLETE}")))
+}
+
+/// Returns the name of the harness file that caused a reported error without any part of the test in it.
+///
+/// A sound harness throws too, when the test calls it. Such an error has the test in its stack, or it has no stack, as a
+/// `Test262Error`. Without a stack, only a `SyntaxError` is known to be the harness's own: it comes from the parser.
+fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
+    let (report, kind) = (captures.get_match(), captures.get(1)?);
+    let file = harness_file(report.as_str().lines().last()?)?;
+    let mut frames = text[report.end()..].lines().filter(|line| line.starts_with("    at ")).peekable();
+    let is_known = frames.peek().is_some() || kind.as_str() == "SyntaxError";
+    // The outermost frame is that of a script, unless the stack is cut or the code was called back.
+    let is_loading =
+        |frame: &str| harness_file(frame).is_some() && (!frame.ends_with(')') || frame.contains("<eval>"));
+    (is_known && frames.last().is_none_or(is_loading)).then_some(file)
+}
+
+/// Returns the name of the file in `PATH:LINE` if it is part of test262's harness or of V8's additions to it.
+fn harness_file(place: &str) -> Option<&str> {
+    let (file, _) = place.rsplit_once("test262/")?.1.split_once(':')?;
+    file.strip_prefix("data/harness/").or_else(|| (!file.contains('/')).then_some(file))
 }
 
 #[cfg(test)]
@@ -79,6 +104,23 @@ mod tests {
         assert!(!fails("noise\n/x/a.js:3: Test262Error\n", 0, Some("Test262Error")));
         assert!(fails("/x/a.js:3: TypeError: bad\n", 0, Some("SyntaxError")));
         assert!(fails("", 0, Some("SyntaxError")));
+    }
+
+    #[test]
+    fn an_error_of_the_harness_counts_only_if_the_test_may_have_caused_it() {
+        let (harness, test) = ("/test262/data/harness/a.js", "/test262/data/test/harness/a.js");
+        for (file, kind, stack, is_broken) in [
+            (harness, "SyntaxError", String::new(), true),
+            ("test/test262/harness-adapt.js", "SyntaxError", String::new(), true),
+            (harness, "TypeError", format!("    at f ({harness}:1:1)\n    at {harness}:2:1"), true),
+            (harness, "SyntaxError", format!("    at f ({harness}:1:1)\n    at {test}:2:1"), false),
+            (harness, "RangeError", format!("    at f ({harness}:1:1)"), false),
+            (harness, "Test262Error", String::new(), false),
+            (test, "SyntaxError", String::new(), false),
+        ] {
+            let stdout = format!("noise\n{file}:1: {kind}: x\nsource\n^\n{stack}\n");
+            assert_eq!(fails(&stdout, 0, Some(kind)), is_broken, "{stdout}");
+        }
     }
 
     #[test]

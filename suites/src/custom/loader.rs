@@ -1,6 +1,5 @@
 //! Recognizes and opens custom suites.
 
-use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -34,16 +33,12 @@ pub struct CustomLoader {
     pub listings: Listings,
 }
 
-/// Returns whether a path with some extension appended is a file.
-fn is_stem(path: &Path) -> bool {
-    let (Some(dir), Some(name)) = (path.parent(), path.file_name().and_then(OsStr::to_str)) else {
-        return false;
-    };
-    let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.any(|entry| {
-        let file = entry.file_name();
-        file.to_str().is_some_and(|file| file != name && stem(file) == name) && entry.path().is_file()
-    })
+/// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
+fn files_called(tests: &Path, name: &str) -> impl Iterator<Item = String> {
+    let dir = Path::new(name).parent().unwrap_or(Path::new(""));
+    let entries = fs::read_dir(tests.join(dir)).into_iter().flatten().flatten();
+    let files = entries.filter_map(|entry| dir.join(entry.file_name()).into_os_string().into_string().ok());
+    files.filter(move |file| (file == name || stem(file) == name) && tests.join(file).is_file())
 }
 
 impl Loader for CustomLoader {
@@ -60,23 +55,29 @@ impl Loader for CustomLoader {
         has_file(dir)
     }
 
-    fn pattern(&self, dir: &Path, _: &str, Typed { path, inside, is_dir }: Typed<'_>) -> Option<Pattern> {
+    fn pattern(&self, dir: &Path, _: &str, Typed { path, inside, is_name }: Typed<'_>) -> Option<Pattern> {
         if inside.is_empty() {
             return Some(Pattern::All);
         }
         // An invalid file is reported when the suite is opened.
         let (config, _) = config(&self.root, dir).ok()?;
-        let CustomKind::Files { keep_extensions, .. } = config.kind else { return None };
+        let CustomKind::Files { include, exclude, keep_extensions } = config.kind else { return None };
         let tests = normalize(&dir.join(&config.dir));
+        // A test's name may be the path of a directory, or of another test.
+        let has_name = |file: String| {
+            let name = if keep_extensions { &file } else { stem(&file) };
+            name == inside && include.is_match(&file) && !exclude.is_match(&file)
+        };
+        if is_name && path.exists() && files_called(&tests, inside).any(has_name) {
+            return Some(Pattern::Exact(inside.to_owned()));
+        }
         let Some(name) = path.strip_prefix(&tests).ok().and_then(Path::to_str) else {
             return tests.starts_with(path).then_some(Pattern::All);
         };
         if path.is_file() {
             return Some(Pattern::Exact(if keep_extensions { name } else { stem(name) }.to_owned()));
         }
-        // A test and a directory may have the same name.
-        let is_test = !is_dir && !keep_extensions && path.is_dir() && is_stem(path);
-        path.is_dir().then(|| Pattern::of_path(name, !is_test))
+        path.is_dir().then(|| Pattern::of_path(name, true))
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {

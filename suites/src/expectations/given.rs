@@ -39,6 +39,11 @@ fn form(path: &Path, text: &str) -> Form {
     }
 }
 
+/// Returns whether a plain list with this name would be read as one.
+pub fn may_be_plain_list(path: &Path) -> bool {
+    form(path, "") == Form::Plain
+}
+
 /// Reads an expectations file. If the file is named after a suite, as in `SUITE.status` or `SUITE.expect.toml`, it
 /// contains names within that suite, like the suites' own files. In any other file, names begin with the suite.
 ///

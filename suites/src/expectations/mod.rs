@@ -27,6 +27,7 @@ pub use condition::{Variable, Variables};
 pub use entries::{Entry, EntryFile, Naming};
 pub use file::StatusFile;
 pub(crate) use given::given;
+pub use given::may_be_plain_list;
 pub use layers::{AppliedRule, Expectations};
 pub use outcomes::{Outcomes, Vocabulary};
 pub use reading::{Reading, Syntax};

@@ -13,6 +13,7 @@ use super::outcomes::Outcomes;
 use crate::syntax::python::{Diagnostic, Problem};
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::quoted::{quote, unquote};
+use flotilla_messages::untrusted::is_harmful;
 
 /// Words that restrict an entry to one mode of a test.
 const MODES: [(&str, Half); 3] =
@@ -36,7 +37,7 @@ pub(super) fn unknown_word(word: &str) -> String {
 /// Returns a test's full name as a list must have it, so that it is read as this test alone: in quotes unless its plain
 /// form has no other meaning.
 pub fn written(name: &str) -> Cow<'_, str> {
-    let is_special = |c: char| c == '*' || c.is_whitespace() || c.is_control();
+    let is_special = |c: char| c == '*' || c.is_whitespace() || is_harmful(c);
     let may_be_other = name.starts_with(['"', '#', '[', '.'])
         || name.ends_with(['/', ':'])
         // In these forms, people write the names of files.

@@ -62,8 +62,9 @@ pub struct Typed<'a> {
     /// The path relative to the suite's directory; empty for the directory itself. In a tree that is one suite, the
     /// text as typed.
     pub inside: &'a str,
-    /// True if a slash follows the path.
-    pub is_dir: bool,
+    /// True if the text has the form of a printed name, `suite/name`. A test of that name then wins over a file or a
+    /// directory with that path; otherwise they win.
+    pub is_name: bool,
 }
 
 /// A function that opens a suite.

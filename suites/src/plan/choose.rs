@@ -402,7 +402,9 @@ impl<'a> SelectionContext<'a> {
         }
         let (root, test_root) = (self.run.root(), self.test_root);
         if let Some((kind, name)) = self.whole_tree() {
-            let typed = Typed { path: Path::new(text), inside: text, is_dir: text.ends_with('/') };
+            let is_name =
+                text.split_once('/').is_some_and(|(suite, _)| suite == name) && !text.ends_with('/');
+            let typed = Typed { path: Path::new(text), inside: text, is_name };
             let selector =
                 |pattern| Selector { text: text.into(), suite: name.into(), pattern, origin: Origin::Named };
             return kind.pattern(root, name, typed).map(selector).into_iter().collect();

@@ -101,7 +101,7 @@ fn has_product(options: &Options, has_runner: bool, detected: &Detected, build: 
 /// Names the engine that runs scripts. `shell` is what would run them.
 fn main_engine(options: &Options, shell: &Program) -> String {
     match options.shell {
-        Shell::FromTree if has_only_custom_suites(&options.root) => "the suites' own programs".into(),
+        Shell::FromTree if has_only_custom_suites(&options.root) => "custom suites".into(),
         _ => shown(shell),
     }
 }

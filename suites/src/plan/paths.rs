@@ -38,7 +38,7 @@ impl Places<'_> {
                 let text = format!("{}/{}", inside.to_str()?, rest.trim_start_matches('/'));
                 Selector::new(&text, Origin::Named)
             }
-            None => self.candidates(text).find_map(|path| self.of_path(&path, text.ends_with('/')))?,
+            None => self.candidates(text).find_map(|path| self.of_path(&path, text))?,
         };
         Some(Selector { text: text.to_owned(), ..found })
     }
@@ -65,8 +65,8 @@ impl Places<'_> {
         path.strip_prefix(self.test_root).ok().filter(|inside| inside.components().next().is_some())
     }
 
-    /// Returns the selector for a path in a suite. `is_dir`: whether the typed path ends in a slash.
-    fn of_path(&self, path: &Path, is_dir: bool) -> Option<Selector> {
+    /// Returns the selector for a path in a suite. `text` is what was typed for it.
+    fn of_path(&self, path: &Path, text: &str) -> Option<Selector> {
         let inside = self.within(path)?.to_str()?;
         let (suite, rest) = inside.split_once('/').unwrap_or((inside, ""));
         let dir = self.test_root.join(suite);
@@ -74,14 +74,14 @@ impl Places<'_> {
             return None;
         }
         let kind = self.kinds.iter().find(|kind| kind.recognizes(&dir, suite))?;
-        let pattern = kind.pattern(&dir, suite, Typed { path, inside: rest, is_dir })?;
+        let pattern = kind.pattern(&dir, suite, Typed { path, inside: rest, is_name: text == inside })?;
         Some(Selector { text: inside.to_owned(), suite: suite.to_owned(), pattern, origin: Origin::Named })
     }
 
     /// Returns the selector for a name relative to the current directory, if that lies in a suite. The test may have no
     /// file of this name, or none at all.
     pub fn name_from_here(&self, text: &str) -> Option<Selector> {
-        let here = self.of_path(self.here?, true)?;
+        let here = self.of_path(self.here?, ".")?;
         let dir = match &here.pattern {
             Pattern::All => String::new(),
             Pattern::Below(dir) => format!("{dir}/"),
@@ -180,6 +180,7 @@ mod tests {
         is("", "mjsunit/es6", "mjsunit: es6/");
         is("test/mjsunit", "es6", "mjsunit: es6/");
         is("", "mjsunit/both", "mjsunit: both");
+        is("", "test/mjsunit/both", "mjsunit: both/");
         is("", "mjsunit/both/", "mjsunit: both/");
         is("", "test/test262/data", "test262: all");
         is("", "test/test262/data/test", "test262: all");

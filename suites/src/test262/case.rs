@@ -1,6 +1,6 @@
 //! Test cases of a bare checkout.
 
-use std::path::{Component, Path};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,16 +65,29 @@ impl TestSource {
         if self.matter.has_flag("raw") {
             return Ok(Vec::new());
         }
-        let is_inside = |name: &&String| {
-            Path::new(name).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
-        };
-        if let Some(name) = self.matter.includes.iter().find(|name| !is_inside(name)) {
-            return Err(format!("{}: the include '{name}' is not below {HARNESS}/", self.file));
-        }
+        self.matter.check_includes().map_err(|why| format!("{}: {why}", self.file))?;
         let async_harness = self.matter.has_flag("async").then_some(BEFORE_ASYNC);
         let includes = self.matter.includes.iter().map(String::as_str);
         let names = BEFORE_ALL.into_iter().chain(async_harness).chain(includes);
         Ok(names.map(|name| format!("{HARNESS}/{name}")).collect())
+    }
+
+    /// Checks that no include leaves the harness by a symbolic link. If `assert.js` does so too, the tree is made of links,
+    /// as Bazel's runfiles are, and their targets say nothing.
+    fn check_links(&self, root: &Path) -> Result<(), String> {
+        let dir = root.join(HARNESS);
+        let leads_out = |name: &str| {
+            // Resolving costs a system call for each directory, and almost no include needs it.
+            let file = dir.join(name);
+            (name.contains('/') || file.is_symlink())
+                && matches!((file.canonicalize(), dir.canonicalize()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
+        };
+        match self.matter.includes.iter().find(|name| leads_out(name)) {
+            Some(name) if !leads_out(BEFORE_ALL[0]) => {
+                Err(format!("{}: the include '{name}' is a link out of {HARNESS}/", self.file))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns one half on this host, or `None` if the host cannot run such tests.
@@ -88,6 +101,9 @@ impl TestSource {
         let harness_reports =
             negative.is_some() && (has_harness(&file) || goal.harness().is_some_and(has_harness));
         let harness = self.harness()?;
+        if !harness.is_empty() {
+            self.check_links(root)?;
+        }
         let filling = Filling { harness_reports, ..host.filling(strict, &harness, &self.file) };
         let beside = match self.imports && goal.imports_beside {
             true => imports(root, &self.file),

@@ -36,8 +36,9 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
     };
     let path = if path == "test" { "" } else { path.strip_prefix("test/").unwrap_or(path) };
     let (path, is_file) = match path.strip_suffix(".js") {
+        _ if is_name && is_test(root, path) => (path, true),
         Some(path) => (path, true),
-        None => (path.trim_end_matches('/'), is_name && is_test(root, path)),
+        None => (path.trim_end_matches('/'), false),
     };
     let pattern = match path {
         "" | "*" | "**" => Pattern::All,

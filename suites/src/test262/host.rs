@@ -5,12 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::HARNESS;
-use flotilla_messages::judge::PhaseSigns;
+use flotilla_messages::judge::{HARNESS_LOADED, PhaseSigns};
 use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
 use serde::Deserialize;
 
 use super::frontmatter::Frontmatter;
-use super::template::{Filling, Piece, argument, filled, pieces};
+use super::template::{Filling, Piece, argument, filled, has_harness, pieces};
 use crate::kind::EMPTY;
 use crate::kit::error::HostError;
 use crate::syntax::read::read;
@@ -127,6 +127,11 @@ fn kinds() -> String {
 }
 
 impl Host {
+    /// Returns whether a name is that of a built-in kind. Such a name never means a file.
+    pub fn is_kind(name: &str) -> bool {
+        KINDS.iter().any(|(kind, ..)| *kind == name)
+    }
+
     /// Returns the host of this kind, or the one that this file describes (`--host`).
     ///
     /// # Errors
@@ -254,11 +259,14 @@ impl Host {
     }
 
     /// Returns an empty test without harness files, which fails only if a shell does not load this host.
-    pub fn trial(&self, program: Program) -> Trial {
+    pub fn trial(&self, program: Program, extra_flags: &[String]) -> Trial {
+        let (file, harness) = (&self.script.file, self.script.harness());
+        let harness_reports = has_harness(file) || harness.is_some_and(has_harness);
         Trial {
             program,
-            args: self.script.args(EMPTY),
-            recipe: self.filling(false, &[], EMPTY).recipe(&self.script.file, self.script.harness()),
+            args: extra_flags.iter().cloned().map(Arg::Text).chain(self.script.args(EMPTY)).collect(),
+            recipe: Filling { harness_reports, ..self.filling(false, &[], EMPTY) }.recipe(file, harness),
+            marker: harness_reports.then(|| HARNESS_LOADED.to_owned()),
             failure: format!("the host {} does not load on this shell", self.kind),
         }
     }

@@ -77,7 +77,8 @@ impl SuiteKind for Arc<Test262Suite> {
 
     /// Returns `None` for the built-in shell, which is known to load its host.
     fn trial(&self) -> Option<Trial> {
-        (self.program != Program::Builtin).then(|| self.host.trial(self.program.clone()))
+        (self.program != Program::Builtin)
+            .then(|| self.host.trial(self.program.clone(), &self.run.extra_flags))
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their fixtures.

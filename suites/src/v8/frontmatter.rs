@@ -21,7 +21,8 @@ impl V8Frontmatter {
     /// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
     ///
     /// # Errors
-    /// A line that is neither `key: value` nor the continuation of one, or a value of the wrong shape.
+    /// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or an include
+    /// outside the harness.
     pub fn read(source: &[u8]) -> Result<Self, String> {
         Self::read_as(source, Quirks::V8)
     }
@@ -36,8 +37,9 @@ impl V8Frontmatter {
     }
 
     fn read_as(source: &[u8], quirks: Quirks) -> Result<Self, String> {
-        let Fields { flags, features, includes, negative, .. } =
-            read(source, quirks).map_err(|error| error.sentence())?;
+        let fields = read(source, quirks).map_err(|error| error.sentence())?;
+        fields.check_includes()?;
+        let Fields { flags, features, includes, negative, .. } = fields;
         let is_negative = negative.is_some();
         let negative_type = negative.and_then(|negative| negative.kind);
         Ok(Self { flags, features, includes, negative: is_negative, negative_type })

@@ -22,7 +22,7 @@ use crate::execution::process::{Ended, Launch, Limits, LongReader, ProcessError,
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
-/// Number of bytes that are kept of each stream of a setup command.
+/// Number of bytes that are kept of each stream of a setup command or a trial.
 const SETUP_OUTPUT: usize = 64 << 10;
 /// Maximum number of lines of each stream that are shown if it fails.
 const SETUP_LINES: usize = 20;
@@ -104,12 +104,15 @@ pub(super) fn attempt(
         (Ok(Some((mut output, judgement))), _) => {
             let run_trial = |trial: &TestCase| {
                 let compiled =
-                    trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose().ok()?;
+                    trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
+                let compiled = compiled.map_err(|error| rewritten(error.to_string()))?;
                 let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
                 let launch = Launch { argv: &argv, ..launch };
-                run(worker, setup, trial, None, (launch, limits), stop_signal).ok()?.map(|(output, _)| output)
+                let limits = Limits { timeout: trial.timeout, cap: SETUP_OUTPUT, ..limits };
+                let ran = run(worker, setup, trial, None, (launch, limits), stop_signal);
+                Ok(ran.map_err(|error| rewritten(error.to_string()))?.map(|(output, _)| output))
             };
-            if !setup.trials.confirm(&case, judgement.outcome, run_trial) {
+            if !setup.trials.confirm(&case, run_trial) {
                 return LeaseResult::Withdrawn;
             }
             judge::remove_reports(&case.judge, &mut output);

@@ -26,7 +26,7 @@ const MOST_WAITING: usize = 100_000;
 /// Maximum number of durations kept for the daemon.
 const MAX_DURATIONS: usize = 1_000_000;
 
-/// A verdict, and the content of its test; `None` if there was no case.
+/// A verdict, and the content of its test; `None` if it is unknown.
 type Noted = (NewVerdict, Option<TestContent>);
 
 /// Lists the tests that a run ended too early for. It runs on the history thread, since it may have to find them first.
@@ -108,6 +108,7 @@ impl HistoryWriter {
             unrun: Box::new(|_| None),
             since: None,
             all: 0,
+            rewrites_expected: false,
         }
     }
 
@@ -145,6 +146,7 @@ pub struct Recorder {
     /// When the first verdict of the batch was recorded, since the run's start.
     since: Option<Duration>,
     all: u64,
+    rewrites_expected: bool,
 }
 
 impl Recorder {
@@ -154,6 +156,13 @@ impl Recorder {
     pub fn with_unrun(mut self, unrun: impl Fn(&RunEnd) -> Option<ListUnrun> + 'static) -> Self {
         self.unrun = Box::new(unrun);
         self
+    }
+
+    /// Sets whether the run rewrites expected files. The content of tests with such a file is then recorded as unknown:
+    /// the history thread may read the file when it is no longer the one that the test was judged by.
+    #[must_use]
+    pub fn rewriting_expected(self, rewrites_expected: bool) -> Self {
+        Self { rewrites_expected, ..self }
     }
 
     fn hand_on(&mut self) {
@@ -174,7 +183,11 @@ impl Reporter for Recorder {
                 self.all += 1;
                 self.any.set(true);
                 let verdict = NewVerdict::of(report, (self.shared_name)(&report.name).variation());
-                self.noted.push((verdict, report.case.as_ref().map(TestContent::of)));
+                let case = report
+                    .case
+                    .as_ref()
+                    .filter(|case| !(self.rewrites_expected && case.expected_file.is_some()));
+                self.noted.push((verdict, case.map(TestContent::of)));
                 let since = *self.since.get_or_insert(event.elapsed);
                 if self.noted.len() >= BATCH
                     || (self.all.is_multiple_of(64) && event.elapsed.saturating_sub(since) >= WAIT)

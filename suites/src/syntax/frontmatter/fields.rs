@@ -1,5 +1,7 @@
 //! The keys that are read, and how reading can fail.
 
+use std::path::{Component, Path};
+
 /// The deepest nesting of values. test262's own values nest once.
 pub(super) const MAX_DEPTH: usize = 16;
 
@@ -38,6 +40,20 @@ impl<N> Default for Fields<N> {
 }
 
 impl<N> Fields<N> {
+    /// Checks that the names of the includes stay below the directory of the harness.
+    ///
+    /// # Errors
+    /// The first one that does not.
+    pub fn check_includes(&self) -> Result<(), String> {
+        let is_inside = |name: &&String| {
+            Path::new(name).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+        };
+        match self.includes.iter().find(|name| !is_inside(name)) {
+            Some(name) => Err(format!("the include '{name}' is not below harness/")),
+            None => Ok(()),
+        }
+    }
+
     /// True if the test has this flag.
     pub fn has_flag(&self, flag: &str) -> bool {
         self.flags.iter().any(|own| own == flag)

@@ -16,7 +16,7 @@ use crate::files::select::Pattern;
 use crate::kind::opening::{Typed, any_suite};
 use crate::kind::{Candidate, Loader, Missing, Opened, Opening, VariantChoice};
 use crate::kit::error::OpenError;
-use crate::kit::options::Framework;
+use crate::kit::options::{Framework, Shell};
 use crate::kit::place::Place;
 use crate::syntax::read::read;
 use crate::v8::dialect::{Judging, Listing, Property, SuiteRules, SuiteVariants};
@@ -178,7 +178,10 @@ impl SuiteOpener<'_> {
 
     /// Returns the suite's program if the suite needs it and the build lacks it. Without a build, returns `None`.
     fn missing_program(&self) -> Option<Missing> {
+        // A shell that the user named is no part of the build: if it is missing, that is an error.
+        let is_named = self.rules.shell == D8 && matches!(self.run.options.shell, Shell::Path(_));
         let needs_one = self.run.build.dir.is_some()
+            && !is_named
             && match self.rules.listing {
                 Listing::Fuzzer { .. } | Listing::Nothing => false,
                 Listing::Binary(_) => true,
