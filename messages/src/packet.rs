@@ -42,6 +42,9 @@ pub struct WorkPacket {
     pub client_root: String,
     /// The engine that runs the tests.
     pub engine: Engine,
+    /// The trials that engines must pass there before their verdicts count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<crate::Trial>,
     /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS, *_SYMBOLIZER_PATH, and
     /// those requested by name. At most [`MOST_VARIABLES`].
     pub env: Vec<(String, String)>,
@@ -242,6 +245,7 @@ mod tests {
                 ..Native::here()
             }),
             env: vec![("LANG".into(), "en_US.UTF-8".into())],
+            trials: Vec::new(),
             output_cap: 1 << 20,
             memory: true,
             max_heavy: 1,

@@ -153,6 +153,7 @@ impl Client {
             client_root: files.root().to_str().unwrap().to_owned(),
             engine: Engine::Native(Native::here()),
             env: vec![("LANG".into(), "de_DE.UTF-8".into()), ("LD_PRELOAD".into(), "/x.so".into())],
+            trials: Vec::new(),
             output_cap: 1 << 20,
             memory: true,
             max_heavy: 1,

@@ -214,6 +214,7 @@ pub(super) mod tests {
             client_root: "/home/ada/v8".into(),
             engine: Engine::Builtin,
             env: Vec::new(),
+            trials: Vec::new(),
             output_cap: 1 << 20,
             memory: false,
             max_heavy: 1,

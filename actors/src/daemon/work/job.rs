@@ -83,6 +83,7 @@ pub fn host_setup(
         memory: packet.memory,
         client: Some(ClientPaths { rewrite: rewrite(place, &packet.client_root, elsewhere) }),
         probes: native.map(|native| native.probes.clone()).unwrap_or_default(),
+        trials: packet.trials.clone(),
         ..HostSetup::bare(Confinement { write, ..confinement })
     }
 }

@@ -466,8 +466,11 @@ impl Session {
     }
 
     fn finished(&mut self, now: Instant, lease: u64, ending: LeaseResult, effects: &mut Vec<Effect>) {
-        let Some(out) = self.out.get(&lease) else { return };
+        let Some(out) = self.out.get_mut(&lease) else { return };
         if let LeaseResult::Judged(judged) = &ending {
+            // The job host reports a start a little late.
+            let latest = now.saturating_duration_since(out.arrived).checked_sub(judged.run.output.duration);
+            out.queued = out.queued.map(|queued| queued.min(latest.unwrap_or(queued)));
             self.done.ran += 1;
             self.pace.took(judged.run.output.duration);
             self.done.unexpected += u64::from(ending.as_expected() == Some(false));

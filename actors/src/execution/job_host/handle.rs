@@ -48,9 +48,11 @@ pub struct HostOwner {
 }
 
 impl HostOwner {
-    /// Returns an owner without trials and viewer.
-    pub fn of(events: impl Fn(ExecutorEventKind) + 'static) -> Self {
-        Self { events: Box::new(events), trial_failed: Box::new(drop), viewer: None }
+    /// Returns an owner without a viewer, for which a failed trial is the loss of the executor.
+    pub fn of(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
+        let lose = events.clone();
+        let trial_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
+        Self { events: Box::new(events), trial_failed, viewer: None }
     }
 }
 

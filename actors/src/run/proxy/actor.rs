@@ -23,7 +23,7 @@ use super::exchange::{Exchange, Grant, Grants, Holder, LARGE};
 use super::stall::TICK;
 use super::target::Target;
 use super::transfer::{self, Transfer};
-use super::wire_case::relocate;
+use super::wire_case::{relocate, relocate_programs};
 use crate::content::inputs::{Packs, SendError, Tree};
 use crate::execution::executor::{ExecutorEvent, ExecutorId, Order};
 use crate::kit::reactor_now;
@@ -216,7 +216,10 @@ impl PeerProxy {
     fn send_packet(&mut self, context: &mut Context<Self>) {
         let Some((recipient, exporter)) = self.peer else { return };
         let issued = crate::kit::unix_seconds();
-        let packet = WorkPacket { recipient, exporter, issued, ..self.job.packet.clone() };
+        let mut packet = WorkPacket { recipient, exporter, issued, ..self.job.packet.clone() };
+        if let Engine::Native(native) = &packet.engine {
+            relocate_programs(packet.trials.iter_mut().map(|trial| &mut trial.program), &native.elsewhere);
+        }
         match packet.sign(self.job.identity.signing_key()) {
             Ok(bytes) => self.send(WorkMessage::Packet(bytes.into())),
             // Handled after the current effects.

@@ -8,7 +8,15 @@ use flotilla_messages::{Arg, Checks, Judge, Part, Patterns, Program, TestCase, T
 /// Converts a case to the form that is sent: the path of an engine outside the root becomes its place in the tree.
 pub(super) fn relocate(case: &mut TestCase, elsewhere: &[Elsewhere]) {
     let of_setup = case.setup.as_deref_mut().map(|setup| &mut setup.program);
-    for program in [&mut case.program].into_iter().chain(of_setup) {
+    relocate_programs([&mut case.program].into_iter().chain(of_setup), elsewhere);
+}
+
+/// The same for programs alone.
+pub(super) fn relocate_programs<'a>(
+    programs: impl Iterator<Item = &'a mut Program>,
+    elsewhere: &[Elsewhere],
+) {
+    for program in programs {
         let Program::Shell(Arg::Text(path)) = program else { continue };
         let placed = elsewhere.iter().find_map(|Elsewhere { place, path: dir }| {
             let below = Path::new(path).strip_prefix(dir).ok()?;
