@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
@@ -64,6 +65,9 @@ static long attack(const char *name, char **args) {
   if (IS("read")) return open(text, O_RDONLY);
   if (IS("write")) return open(text, O_WRONLY | O_CREAT, 0600);
   if (IS("chmod")) return chmod(text, 0755);
+  if (IS("fchmod")) return fchmod(TRY(open(text, O_WRONLY | O_RDWR)), 0755);
+  if (IS("allocate")) return ioctl(TRY(creat(text, 0600)), 0x4030582a, (long[6]){0, 0, 4096});
+  if (IS("hold")) return ptrace(PTRACE_SEIZE, TRY(fork()) ?: (_exit(usleep(200000)), 0), 0, PTRACE_O_TRACEEXIT);
   if (IS("kill")) return kill(number, 0);
   if (IS("trace")) return ptrace(PTRACE_SEIZE, number, 0, 0);
   if (IS("no-cpu")) return prlimit(number, RLIMIT_CPU, &(struct rlimit){0, 0}, NULL);

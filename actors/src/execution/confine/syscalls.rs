@@ -16,9 +16,14 @@ use seccompiler::{
 use super::confinement::{ConfineError, Confinement, Doing, JobNetwork};
 
 /// Calls that seem not to exist, so that programs fall back on others. A filter can see neither the operations of
-/// io_uring nor the flags of `clone3`.
-const ABSENT: &[c_long] =
-    &[libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register, libc::SYS_clone3];
+/// io_uring nor the flags of `clone3` and `openat2`.
+const ABSENT: &[c_long] = &[
+    libc::SYS_io_uring_setup,
+    libc::SYS_io_uring_enter,
+    libc::SYS_io_uring_register,
+    libc::SYS_clone3,
+    libc::SYS_openat2,
+];
 /// Calls that are always refused: keyrings, IPC objects that outlive their processes, and views into the kernel.
 const REFUSED: &[c_long] = &[
     libc::SYS_keyctl,
@@ -78,6 +83,15 @@ const OLD_BY_PATH: &[c_long] = &[
 ];
 #[cfg(not(target_arch = "x86_64"))]
 const OLD_BY_PATH: &[c_long] = &[];
+/// The calls that open a file, with the index of their flags.
+const OPENS: &[(c_long, u8)] = &[
+    (libc::SYS_openat, 2),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_open, 1),
+];
+/// Refused ioctls: typing into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and FS_IOC_ZERO_RANGE, which do what
+/// `fallocate` does.
+const IOCTLS: [c_int; 4] = [libc::TIOCSTI as c_int, 0x4030_5828, 0x4030_582a, 0x4030_5839];
 /// The first argument of ioprio_set(2) for a single process, and that of setpriority(2).
 const IOPRIO_WHO_PROCESS: c_int = 1;
 const PRIO_PROCESS: c_int = 0;
@@ -115,9 +129,18 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
     }
     // A user namespace of its own would give a test capabilities, and with them much more of the kernel.
     for call in [libc::SYS_unshare, libc::SYS_clone] {
-        calls.insert(call, vec![when([(0, MaskedEq(libc::CLONE_NEWUSER as u64), libc::CLONE_NEWUSER)])?]);
+        calls.insert(call, vec![when([has_bits(0, libc::CLONE_NEWUSER)])?]);
     }
-    calls.insert(libc::SYS_ioctl, vec![when([(1, Eq, libc::TIOCSTI as c_int)])?]);
+    calls.insert(
+        libc::SYS_ioctl,
+        IOCTLS.iter().map(|ioctl| when([(1, Eq, *ioctl)])).collect::<Result<_, _>>()?,
+    );
+    // With this option, a tracer can keep a killed process from ending. LeakSanitizer traces without it.
+    let holds = |request| when([(0, Eq, request), has_bits(3, libc::PTRACE_O_TRACEEXIT)]);
+    calls.insert(
+        libc::SYS_ptrace,
+        vec![holds(libc::PTRACE_SEIZE as c_int)?, holds(libc::PTRACE_SETOPTIONS as c_int)?],
+    );
     let (unix, internet) = match confinement.network {
         JobNetwork::None => (full, false),
         JobNetwork::Loopback => (full, full),
@@ -137,6 +160,10 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
     calls.insert(libc::SYS_socketpair, pairs);
     if !full {
         calls.extend(always(&[BY_PATH, OLD_BY_PATH].concat()));
+        // Landlock allows opening any file for neither reading nor writing, which is enough for `fchmod`.
+        for (call, flags) in OPENS {
+            calls.insert(*call, vec![when([has_bits(*flags, libc::O_WRONLY | libc::O_RDWR)])?]);
+        }
         let has_path = SeccompCondition::new(1, SeccompCmpArgLen::Qword, Ne, 0)?;
         calls.insert(libc::SYS_utimensat, vec![SeccompRule::new(vec![has_path])?]);
     }
@@ -154,6 +181,10 @@ fn when(all: impl IntoIterator<Item = (u8, SeccompCmpOp, c_int)>) -> Result<Secc
         SeccompCondition::new(index, SeccompCmpArgLen::Dword, comparison, value.cast_unsigned().into())
     };
     SeccompRule::new(all.into_iter().map(condition).collect::<Result<_, _>>()?)
+}
+
+fn has_bits(index: u8, bits: c_int) -> (u8, SeccompCmpOp, c_int) {
+    (index, MaskedEq(bits.cast_unsigned().into()), bits)
 }
 
 fn program(calls: RefusedCalls, errno: c_int) -> Result<BpfProgram, BackendError> {
