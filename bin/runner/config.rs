@@ -78,7 +78,7 @@ pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let profile = sources.profile.map(str::to_owned).or(named.filter(|_| sources.file));
     let files = if sources.file { file_layers(&sources, profile.as_deref())? } else { Vec::new() };
     let mut layers: Vec<Table> = files.iter().map(|file| section(file.settings.clone())).collect();
-    let Sources { variables, options, .. } = sources;
+    let Sources { root, variables, options, .. } = sources;
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
     let (variables, warnings) = environment(SECTIONS, foreign, variables, check)?;
     for layer in variables {
@@ -90,6 +90,11 @@ pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     layers.push(layer_of(&from_here(options)?, is_given)?);
     let from_tree = from_tree(&files, &layers);
     let Sections { runner: settings } = lay(SECTIONS, layers)?;
+    // The tests of an earlier run may have written the file, with any mode.
+    if settings.sandbox && files.iter().any(|file| file.of_tree && file.settings.contains_key("inputs")) {
+        let detail = "inputs would widen the sandbox; pass them with --inputs".to_owned();
+        return Err(ConfigError::Content { path: root.join(NAME), detail });
+    }
     Ok(RunnerConfig { settings, warnings, from_tree })
 }
 

@@ -73,8 +73,9 @@ fn listings(cli: &Cli, settings: &Settings, root: &Path) -> Listings {
     let reaper = std::env::current_exe().map(|program| reaper_command(&program)).unwrap_or_default();
     let commands = ListCommands {
         processes: ListProcesses::new(launcher, reaper),
-        announced: cli.lists() && cli.verbose,
-        refused: cli.lists() && cli.untrusted_tree,
+        // They would run outside the sandbox.
+        announced: settings.sandbox || cli.lists() && cli.verbose,
+        refused: (settings.sandbox || cli.lists()) && cli.untrusted_tree,
     };
     let runner = Some(Arc::new(commands) as Arc<dyn ListRunner>);
     let seconds = settings.list_timeout.map(|seconds| Duration::from_secs(seconds.into()));

@@ -127,7 +127,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         };
         let mut network = find_peers(&request, run.history.as_ref()).await?;
         let options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
-        let mut files = ReportFiles::default();
+        let mut files = if settings.sandbox { ReportFiles::guarding(root) } else { ReportFiles::default() };
         let reporters = reporters(&mut run, &context, &mut files)?;
         // Without a reader, a run that writes nothing else is of no use to anybody.
         let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;

@@ -19,7 +19,7 @@ use crate::runner::network::{Request, library_path};
 pub async fn options(request: &Request<'_>, program: &Path) -> Result<SandboxOptions, String> {
     let Request { root, tree, settings, .. } = *request;
     let inputs =
-        tree.inputs().map_err(|bound| format!("it takes only tests that peers could run, and {bound}"))?;
+        tree.inputs().map_err(|bound| format!("it is unknown which files the tests need ({bound})"))?;
     let library_path = library_path(root);
     let survey = survey(&inputs.programs, &library_path).map_err(|error| format!("cannot {error}"))?;
     // What a peer would be sent. Files in the tree may be links to the outside.
@@ -33,6 +33,14 @@ pub async fn options(request: &Request<'_>, program: &Path) -> Result<SandboxOpt
     // What is written to .git would run outside the sandbox sooner or later.
     let git = Some(root.join(".git")).filter(|git| !git.is_symlink());
     let home = Home::find(request.home.clone()).and_then(|home| std::path::absolute(home.path()).ok());
+    if let Some(home) =
+        home.as_ref().filter(|home| home.canonicalize().is_ok_and(|real| real.starts_with(root)))
+    {
+        return Err(format!(
+            "tests could read this machine's key, because {} is in the tree",
+            home.display()
+        ));
+    }
     let least = Confinement {
         extent: Extent::Partial,
         network: JobNetwork::Loopback,

@@ -173,7 +173,7 @@ options! {
 
         /// Confine the tests on this machine as peers do: they get the tree, the engine, --inputs and the installed
         /// system, but not your home directory, other processes or the network.
-        [program] #[arg(long, help_heading = "Execution")]
+        [harmless] #[arg(long, help_heading = "Execution")]
         pub sandbox: bool,
 
         /// Run tests on peers, too, and report why if that is not possible [default on Linux, if peerd is running].
@@ -193,12 +193,12 @@ options! {
         pub peer: Vec<String>,
 
         /// Number of tests to run in parallel on this machine; 0 runs all tests on peers [default: as -j].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "N", help_heading = "Other machines")]
         pub local_jobs: Option<usize>,
 
         /// Use peers only in runs that last longer than this, in seconds [default: 3; 0 with --peer or
         /// --local-jobs=0].
-        [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
         pub network_min_seconds: Option<u32>,
 
         /// Give up a peer that makes no progress for this many seconds beyond the time limits of its tests [default:
@@ -208,7 +208,7 @@ options! {
         pub peer_timeout: Option<u32>,
 
         /// Which unexpected results of peers to confirm on this machine before they count [default: auto].
-        [harmless] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
         pub confirm_failures: Option<Confirm>,
 
         /// Also send this file or directory to peers. It must be in the tree. Can be repeated.

@@ -30,6 +30,8 @@ impl TreeRights<'_> {
     /// # Errors
     /// Which setting is refused, why, and the way out.
     pub fn admit(self, layer: &mut Table) -> Result<(), String> {
+        // A tree may switch the sandbox on, but not off.
+        layer.retain(|key, value| key != "sandbox" || value.as_bool() == Some(true));
         for option in all(Settings::OPTIONS) {
             let key = option.key();
             let Some(value) = layer.get_mut(&key) else { continue };
@@ -41,6 +43,9 @@ impl TreeRights<'_> {
                 Class::Secret if !self.private => {
                     Err("sends private data to peers, which a tree's file may do only with mode 0600"
                         .to_owned())
+                }
+                Class::Program | Class::Network | Class::Secret if value.to_string().len() > LONG / 2 => {
+                    Err("is too long to be shown to you".to_owned())
                 }
                 Class::Harmless | Class::Program | Class::Network | Class::Secret => Ok(()),
             };

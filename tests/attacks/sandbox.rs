@@ -1,5 +1,6 @@
 //! `runner --sandbox`: the same job host for this machine's own tests.
 
+use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixListener;
 use std::process::Command;
 
@@ -25,6 +26,8 @@ fn tests_get_the_tree_and_nothing_else_of_the_user() {
     let (tree, secret) = (hostile_tree(), tempfile::NamedTempFile::new().unwrap());
     let Some(runner) = sandboxed(&tree) else { return };
     tree.file(".git/config", "");
+    // Regression: this passed for a file that the engine loads.
+    symlink(secret.path(), tree.path("out/icudtl.dat")).unwrap();
     let _open = UnixListener::bind(tree.root().join("socket")).unwrap();
     let attacks = [
         (&*format!("read {}", secret.path().display()), ENOENT),
@@ -73,4 +76,18 @@ fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
     terminal.type_keys(b"\n");
     terminal.wait(&mut shell);
     until("nothing is left", || processes_in(&tree.root()) == 0);
+}
+
+/// Regression: a test replaced the directory of a report by a link to the home, and the report became `.bashrc`.
+#[test]
+fn a_test_cannot_redirect_a_report() {
+    let home = tempfile::tempdir().unwrap();
+    let tree = Fixture::with(&[("a", &format!("mv reports old; ln -s {} reports", home.path().display()))]);
+    tree.file("reports/.bashrc", "");
+    for (code, why) in [(5, "replaced by a link"), (2, "follow no links")] {
+        let Some(mut runner) = sandboxed(&tree) else { return };
+        let ran = Ran(runner.arg("--junitout").arg(tree.root().join("reports/.bashrc")).output().unwrap());
+        assert!(ran.code() == Some(code) && ran.all().contains(why), "{}", ran.all());
+        assert!(!home.path().join(".bashrc").exists());
+    }
 }

@@ -18,6 +18,7 @@ use super::request::StopRequest;
 use super::sandbox::{Sandbox, SandboxOptions, SandboxPool};
 use super::stop::StopSource;
 use super::terminal::{LOOK, Looked, RunTerminal};
+use crate::content::workspace::remove_tree;
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::execution::marker::RunId;
 use crate::execution::orphans::Orphans;
@@ -150,6 +151,8 @@ pub async fn drive(
     }
     if let Some(sandbox) = &sandbox {
         sandbox.host.end().await;
+        // Tests have written there. What is left is reported below.
+        let _ = remove_tree(&scratch_dir);
     }
     if let Some(peers) = peers {
         let _ = peers.send(StopPeers).await;

@@ -2,8 +2,8 @@
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -167,8 +167,17 @@ pub(super) fn followed(path: &Path) -> PathBuf {
 }
 
 /// Writes a file under another name and renames it, so that nobody sees half of it. `permissions` are those of the new
-/// file, if they are not the usual ones.
+/// file, if they are not the usual ones. `path` must be [`followed`] already.
 pub(super) fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
+    // A test may have replaced a directory by a link since, and may still run.
+    let parent = path.parent().unwrap_or(path);
+    let flags = rustix::fs::OFlags::PATH.bits().cast_signed();
+    let directory = OpenOptions::new().read(true).custom_flags(flags).open(parent)?;
+    let held = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+    if held.read_link()? != parent {
+        return Err(io::Error::other("its directory was replaced by a link during the run"));
+    }
+    let path = &held.join(path.file_name().unwrap_or_default());
     let draft = draft(path);
     let written = create_draft(&draft).and_then(|mut file| {
         file.write_all(bytes)?;

@@ -16,10 +16,17 @@ use super::file::{ReportError, ReportFile, followed, standard_stream};
 pub struct ReportFiles {
     /// The path of each report, as it was named and with all links followed.
     taken: Vec<(PathBuf, PathBuf)>,
+    /// The root of a tree whose links are not trusted.
+    guarded: Option<PathBuf>,
     delivery: Arc<Delivery>,
 }
 
 impl ReportFiles {
+    /// Returns files of which none may be reached by a link in the tree at `root`.
+    pub fn guarding(root: &Path) -> Self {
+        Self { guarded: Some(root.to_owned()), ..Self::default() }
+    }
+
     /// Takes the file of a report that is written at the run's end.
     ///
     /// # Errors
@@ -70,6 +77,14 @@ impl ReportFiles {
         // A terminal or /dev/null takes any number of reports.
         if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_char_device()) {
             return Ok(());
+        }
+        if let (Some(root), Ok(whole)) = (&self.guarded, std::path::absolute(path))
+            && whole.ancestors().any(|part| part.starts_with(root) && part.is_symlink())
+        {
+            return Err(ReportError::new(
+                path,
+                io::Error::other("with --sandbox, reports follow no links in the tree"),
+            ));
         }
         let new = followed(path);
         if let Some((first, _)) = self.taken.iter().find(|(_, taken)| *taken == new) {

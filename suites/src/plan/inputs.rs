@@ -204,17 +204,28 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-/// Returns the engine and the files beside it that it loads, relative to the root.
+/// Returns the engine and the files beside it that it loads, relative to the root. A link counts only if it stays in the
+/// root or with the engine, or leads to a library: otherwise a tree could have any of the user's files sent along.
 fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {
         let known = name.extension().is_some_and(|kind| LOADED.iter().any(|loaded| kind == *loaded));
         known || name.to_string_lossy().contains(".so.")
     };
+    let real = |path: &Path| root.join(path).canonicalize().ok();
+    let (real_root, real_engine) = (real(Path::new("")), real(engine));
+    let belongs = |file: PathBuf| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let is_library = name.ends_with(".so") || name.contains(".so.");
+        let is_beside =
+            loaded(Path::new(&*name)) && real_engine.as_ref().is_some_and(|it| it.parent() == file.parent());
+        file.is_file()
+            && (is_library || is_beside || real_root.as_ref().is_some_and(|root| file.starts_with(root)))
+    };
     let beside = fs::read_dir(root.join(dir)).into_iter().flatten().flatten();
     let beside = beside
         .map(|entry| entry.file_name())
-        .filter(|name| loaded(Path::new(name)) && root.join(dir).join(name).is_file())
+        .filter(|name| loaded(Path::new(name)) && real(&dir.join(name)).is_some_and(belongs))
         .map(|name| dir.join(name));
     std::iter::once(engine.to_owned()).chain(beside).collect()
 }
