@@ -63,7 +63,7 @@ impl ConfigFile {
 fn open(path: &Path) -> io::Result<Option<(File, Metadata)>> {
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = match rustix::fs::open(path, flags, Mode::empty()) {
-        Err(Errno::NOENT | Errno::NOTDIR) => return Ok(None),
+        Err(Errno::NOENT | Errno::NOTDIR) if !path.is_symlink() => return Ok(None),
         opened => File::from(opened?),
     };
     let found = file.metadata()?;
