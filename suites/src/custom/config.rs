@@ -57,7 +57,7 @@ pub enum CustomKind {
         /// Patterns of the files that are tests.
         include: FilePatterns,
         /// Patterns of the files among them that are not tests.
-        exclude: FilePatterns,
+        exclude: Box<FilePatterns>,
         /// True if test names keep the extensions of their files.
         keep_extensions: bool,
     },
@@ -175,7 +175,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     let kind = match raw.kind {
         RawKind::Files => CustomKind::Files {
             include: FilePatterns::read(raw.files.as_ref().ok_or_else(|| missing("files", "files"))?)?,
-            exclude: FilePatterns::read(&raw.exclude.unwrap_or_default())?,
+            exclude: Box::new(FilePatterns::read(&raw.exclude.unwrap_or_default())?),
             keep_extensions: raw.keep_extensions.is_some_and(Spanned::into_inner),
         },
         RawKind::Gtest => {
