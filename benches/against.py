@@ -34,6 +34,7 @@ def commands(tree):
     return [
         (f"{name}: mjsunit, two jobs", [*run, "mjsunit"], 1),
         (f"{name}: listing mjsunit, exhaustive", [*common, "--list", "--variants=exhaustive", "mjsunit"], 4),
+        (f"{name}: the same as JSON", [*common, "--list-format=json", "--variants=exhaustive", "mjsunit"], 2),
         (f"{name}: empty run", [*run, "--slow-tests=run", "intl"], 4),
     ]
 

@@ -19,9 +19,7 @@ const RESET: &str = "\x1b[0m";
 pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     let text = with_bytes_shown(text);
     let acts = |char: char| is_harmful(char) && !matches!(char, '\n' | '\t');
-    // Almost all text passes the first check, which is much faster.
-    let is_plain = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n' | b'\t');
-    if text.as_bytes().iter().all(is_plain) || !text.contains(acts) {
+    if is_plain(&text) || !text.contains(acts) {
         return text;
     }
     let mut out = String::with_capacity(text.len());
@@ -49,6 +47,13 @@ pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
         out.push_str(RESET);
     }
     Cow::Owned(out)
+}
+
+/// Whether a text is printable ASCII, as almost all are. Without an early exit, the loop checks many bytes at once.
+fn is_plain(text: &str) -> bool {
+    text.bytes().fold(true, |plain, byte| {
+        plain & ((byte.wrapping_sub(b' ') < 95) | (byte == b'\n') | (byte == b'\t'))
+    })
 }
 
 /// Returns printable text for a line on standard error. GitHub Actions obeys nothing in it.
@@ -106,6 +111,9 @@ pub fn on_one_line(name: &str) -> Cow<'_, str> {
 
 /// Returns printable text if standard output is a terminal, and otherwise the text itself, for other programs.
 pub fn for_stdout(text: &str) -> Cow<'_, str> {
+    if is_plain(text) {
+        return Cow::Borrowed(text);
+    }
     match printable(text.as_bytes(), false) {
         shown @ Cow::Owned(_) if io::stdout().is_terminal() => shown,
         _ => Cow::Borrowed(text),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::quoted::typed;
+use crate::quoted::{is_plain, typed};
 
 /// The names that reports and command lines use for a test.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub struct TestName {
 impl TestName {
     /// `suite/name`, as it is typed on the command line.
     pub fn path(&self) -> String {
-        format!("{}/{}", self.suite, self.name)
+        [&self.suite, "/", &self.name].concat()
     }
 
     /// The variant with the detail, such as `stress` or `default strict`, as V8's own formats have it.
@@ -48,8 +48,12 @@ impl TestName {
 /// which is [in quotes](typed) if it could mean something else.
 impl fmt::Display for TestName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&typed(&self.path()))?;
         // Written part by part: a list has many thousand names.
+        if is_plain(&self.suite) && is_plain(&self.name) {
+            [&self.suite, "/", &self.name].iter().try_for_each(|part| f.write_str(part))?;
+        } else {
+            f.write_str(&typed(&self.path()))?;
+        }
         let mut before = " (";
         for part in self.variation_parts() {
             f.write_str(before)?;

@@ -23,7 +23,7 @@ pub fn typed(name: &str) -> Cow<'_, str> {
 
 /// Whether a name has only letters, digits, `_`, `-`, `.` and `/`, and is no option or path. Almost all names do, and lists
 /// have many thousand of them.
-fn is_plain(name: &str) -> bool {
+pub(crate) fn is_plain(name: &str) -> bool {
     // Whether the part between two slashes has anything but dots.
     let mut is_name = false;
     let mut fits = |byte| match byte {

@@ -38,6 +38,10 @@ pub fn untrusted_lines(text: impl AsRef<[u8]>, limit: usize) -> String {
 }
 
 fn made_fit(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String {
+    if text.len() <= limit && text.iter().all(|byte| matches!(byte, b' '..=b'~') || stays(char::from(*byte)))
+    {
+        return String::from_utf8_lossy(text).into_owned();
+    }
     // A character has at most four bytes and yields at least one character.
     let rest_is_cut = text.len() > limit.saturating_mul(4);
     let text = String::from_utf8_lossy(text.get(..limit.saturating_mul(4)).unwrap_or(text));

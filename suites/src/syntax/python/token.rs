@@ -64,6 +64,7 @@ fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
                 }
                 at += 1;
             }
+            ' ' => at += rest.bytes().take_while(|byte| *byte == b' ').count(),
             '#' => at += rest.find('\n').unwrap_or(rest.len()),
             // A backslash joins lines. Elsewhere it is not valid Python, and ignoring it does not change any data.
             '\\' => {
@@ -74,8 +75,8 @@ fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
             c if c.is_alphabetic() || c == '_' || c == '"' || c == '\'' => {
                 let word =
                     rest.find(|c: char| !(c.is_alphanumeric() || c == '_')).map_or(rest, |end| &rest[..end]);
-                if let Some(raw) = string_prefix(word)
-                    && rest[word.len()..].starts_with(['"', '\''])
+                if rest[word.len()..].starts_with(['"', '\''])
+                    && let Some(raw) = string_prefix(word)
                 {
                     let (value, len) = string(&rest[word.len()..], raw, unicode)
                         .map_err(|message| Problem::new(at, message))?;
@@ -99,7 +100,8 @@ fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
                     ')' | ']' | '}' => depth = depth.saturating_sub(1),
                     _ => {}
                 }
-                let op = LONG_OPS.iter().find(|op| rest.starts_with(**op));
+                let may_be_long = matches!(rest.as_bytes().get(1), Some(b'=' | b'*' | b'/' | b'<' | b'>'));
+                let op = may_be_long.then(|| LONG_OPS.iter().find(|op| rest.starts_with(**op))).flatten();
                 let len = op.map_or(c.len_utf8(), |op| op.len());
                 tokens.push(Spanned { token: Token::Op(&rest[..len]), at });
                 at += len;
@@ -130,6 +132,10 @@ fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'sta
     let mut value = String::new();
     let mut at = end.len();
     loop {
+        let plain =
+            text[at..].bytes().take_while(|byte| !matches!(byte, b'"' | b'\'' | b'\\' | b'\n')).count();
+        value.push_str(&text[at..at + plain]);
+        at += plain;
         let rest = &text[at..];
         if rest.starts_with(end) {
             return Ok((value, at + end.len()));
