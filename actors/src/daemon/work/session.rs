@@ -29,6 +29,9 @@ use super::patience::Patience;
 use super::referrals::{Referral, Referrals};
 use crate::execution::executor::LeaseResult;
 
+/// How many times a local pool's queue the job host gets, if the credit allows: short tests cross its pipes in batches.
+const POOL_QUEUES: usize = 5;
+
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
 const MOST_ROUNDS: u32 = 200;
@@ -449,7 +452,11 @@ impl Session {
         if self.state != SessionState::Working {
             return;
         }
-        let most = if self.claimed == 0 { least(self.jobs) as usize } else { usize::from(self.slots()) };
+        let most = if self.claimed == 0 {
+            POOL_QUEUES * least(self.jobs) as usize
+        } else {
+            usize::from(self.slots())
+        };
         let there = self.out.len() - self.queue.len();
         let count = most.saturating_sub(there).min(self.queue.len());
         if count > 0 {

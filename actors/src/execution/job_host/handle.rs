@@ -22,7 +22,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::protocol::{HostEvent, HostOrder, HostSetup, LARGE};
+use super::protocol::{HostEvent, HostOrder, HostSetup, LARGE, PIPE};
 use crate::execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 use crate::execution::pool::LocalPool;
 use crate::execution::process::OutputViewer;
@@ -31,8 +31,6 @@ use crate::execution::process::OutputViewer;
 const END_TIMEOUT: Duration = Duration::from_secs(8);
 /// The maximum time for a job host to answer a question.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The capacity of a pipe in bytes.
-const PIPE: usize = 64 << 10;
 
 /// What the running tests have printed last.
 type LeaseOutputs = Vec<(LeaseId, Vec<u8>)>;

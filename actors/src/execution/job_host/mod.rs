@@ -3,7 +3,7 @@
 //! ```text
 //!  peerd or runner           supervisor           job host                      tests
 //!  JobHost ───────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
-//!     │ ▲                    ends what is left    Relay ◀──▶ ProcessRunner*
+//!     │ ▲                    ends what is left    relay ◀──▶ ProcessRunner*
 //!     │ └────────────── HostEvent (stdout) ─────────┘ ▲
 //!     └──────────────── HostOrder (stdin) ────────────┘
 //! ```
@@ -21,7 +21,7 @@
 //! | `detect` | finds out how well this machine can confine tests |
 //! | `main` | the start of both processes |
 //! | `supervisor` | the outer process |
-//! | `relay` | the actor between the pipes and the pool |
+//! | `relay` | between the pipes and the pool |
 //! | `probes` | checks that a client's engine runs here |
 
 mod detect;

@@ -19,6 +19,8 @@ use crate::execution::marker::RunId;
 use crate::execution::pool::ClientPaths;
 use crate::execution::process::PrintedTo;
 
+/// The capacity of a pipe in bytes.
+pub(super) const PIPE: usize = 64 << 10;
 /// The size limits of frames that no other machine has a say in.
 pub(super) const LARGE: Limits = Limits { wire: 1 << 30, body: 1 << 30 };
 

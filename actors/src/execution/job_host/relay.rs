@@ -7,32 +7,33 @@ use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext, Context, Handler};
 use bytes::BytesMut;
 use flotilla_messages::TestName;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
+use tokio::sync::Notify;
 
-use super::protocol::{HostEvent, HostOrder, HostSetup, read_frame};
+use super::protocol::{HostEvent, HostOrder, HostSetup, PIPE, read_frame};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
 use crate::execution::orphans::Orphans;
 use crate::execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
 use crate::execution::process::{Launcher, OutputViewer, PrintedTo};
 
 /// How long an event may wait for others. Waking the owner for each one would slow short tests down.
-const BATCH_TIME: Duration = Duration::from_millis(5);
+const BATCH_TIME: Duration = Duration::from_millis(10);
 /// The maximum time for killed tests to end.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the pool until the owner closes `orders`.
 pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
-    let outbox = Arc::new(Outbox(Mutex::new(OutboxState {
+    let state = Mutex::new(OutboxState {
         pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
         codec: setup.event_codec(),
         frames: BytesMut::new(),
         results: 0,
         open: BTreeMap::new(),
-    })));
+    });
+    let outbox = Arc::new(Outbox { state, jobs: setup.jobs.get(), unsent: Notify::new() });
     let for_trials = Arc::clone(&outbox);
     let pool_setup = Setup {
         // Without it, processes that leave their test's group live until the job ends.
@@ -49,8 +50,14 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         viewer: setup.viewed.then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
     };
     actix_rt::System::new().block_on(async {
-        let relay = Relay { outbox: Arc::clone(&outbox), jobs: setup.jobs.get(), timer_set: false }.start();
-        let pool = PoolThreads::start(ExecutorId(0), setup.jobs, pool_setup, relay.recipient())?;
+        actix_rt::spawn(Arc::clone(&outbox).flush_in_time());
+        let for_pool = Arc::clone(&outbox);
+        let pool = PoolThreads::start(
+            ExecutorId(0),
+            setup.jobs,
+            pool_setup,
+            Arc::new(move |event| for_pool.report(event)),
+        )?;
         actix_rt::task::spawn_blocking(move || follow_orders(orders, &pool, &outbox))
             .await
             .map_err(io::Error::other)
@@ -61,15 +68,22 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
 fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     outbox.send(&HostEvent::Ready);
     let control = pool.control();
-    let mut orders = BufReader::new(orders);
-    let mut paused = Vec::new();
+    let mut orders = BufReader::with_capacity(PIPE, orders);
+    let (mut paused, mut batch) = (Vec::new(), Vec::new());
     while let Ok(order) = read_frame(&mut orders) {
+        if !matches!(order, HostOrder::Run { .. }) {
+            pool.run(std::mem::take(&mut batch));
+        }
         match order {
             HostOrder::Run { lease, urgent } => {
                 let RemoteLease { lease, case, keep_output } = *lease;
                 outbox.state().open.insert(lease, keep_output);
                 let test = LeasedTest::Case(Box::new(case));
-                pool.run(vec![QueuedTest { lease: LeaseId(lease), test, urgent }]);
+                batch.push(QueuedTest { lease: LeaseId(lease), test, urgent });
+                // Leases that came together wake the pool once.
+                if orders.buffer().is_empty() {
+                    pool.run(std::mem::take(&mut batch));
+                }
             }
             HostOrder::Withdraw(leases) => control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId))),
             HostOrder::Stop { kill } => control.stop(kill),
@@ -89,7 +103,13 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
 
 /// The pipe to the owner, for all threads.
 #[derive(Debug)]
-struct Outbox(Mutex<OutboxState>);
+struct Outbox {
+    state: Mutex<OutboxState>,
+    /// The number of the pool's threads.
+    jobs: usize,
+    /// Notified when a batch begins.
+    unsent: Notify,
+}
 
 #[derive(Debug)]
 struct OutboxState {
@@ -104,7 +124,32 @@ struct OutboxState {
 
 impl Outbox {
     fn state(&self) -> MutexGuard<'_, OutboxState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds an event of the pool to the batch.
+    fn report(&self, event: ExecutorEvent) {
+        let mut state = self.state();
+        let is_first = state.frames.is_empty();
+        match event.kind {
+            ExecutorEventKind::Started { lease, .. } => drop(state.push(&HostEvent::Started(lease.0))),
+            ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
+            _ => return,
+        }
+        // The owner sends a lease for each result: that must happen before the pool's queue is empty.
+        if state.results >= state.open.len().saturating_sub(self.jobs) {
+            state.flush();
+        } else if is_first {
+            self.unsent.notify_one();
+        }
+    }
+
+    async fn flush_in_time(self: Arc<Self>) {
+        loop {
+            self.unsent.notified().await;
+            actix_rt::time::sleep(BATCH_TIME).await;
+            self.state().flush();
+        }
     }
 
     /// Sends a small event at once.
@@ -150,38 +195,5 @@ impl OutputViewer for Outbox {
 
     fn ends(&self) {
         self.send(&HostEvent::OutputEnds);
-    }
-}
-
-/// The actor that receives the events of the pool.
-struct Relay {
-    outbox: Arc<Outbox>,
-    jobs: usize,
-    timer_set: bool,
-}
-
-impl Actor for Relay {
-    type Context = Context<Self>;
-}
-
-impl Handler<ExecutorEvent> for Relay {
-    type Result = ();
-
-    fn handle(&mut self, event: ExecutorEvent, context: &mut Self::Context) {
-        let mut state = self.outbox.state();
-        match event.kind {
-            ExecutorEventKind::Started { lease, .. } => drop(state.push(&HostEvent::Started(lease.0))),
-            ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
-            _ => return,
-        }
-        // The owner sends a lease for each result: that must happen before the pool's queue is empty.
-        if state.results >= state.open.len().saturating_sub(self.jobs) {
-            state.flush();
-        } else if !std::mem::replace(&mut self.timer_set, true) {
-            context.run_later(BATCH_TIME, |this, _| {
-                this.timer_set = false;
-                this.outbox.state().flush();
-            });
-        }
     }
 }

@@ -50,7 +50,7 @@ impl ClientPaths {
         let finders: Vec<_> = self
             .rewrite
             .iter()
-            .filter(|(from, _)| !from.is_empty())
+            .filter(|(from, _)| (1..=bytes.len()).contains(&from.len()))
             .map(|(from, to)| (memchr::memmem::Finder::new(from), to))
             .collect();
         let mut written: Option<Vec<u8>> = None;

@@ -31,7 +31,8 @@ impl LocalPool {
         cases: Arc<dyn Cases>,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
-        Ok(Self { threads: PoolThreads::start(executor, jobs, setup, scheduler)?, cases })
+        let answers = Arc::new(move |event| scheduler.do_send(event));
+        Ok(Self { threads: PoolThreads::start(executor, jobs, setup, answers)?, cases })
     }
 
     /// Returns the means to stop the pool from outside.

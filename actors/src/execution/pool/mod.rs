@@ -36,7 +36,7 @@ pub use control::{Control, Setup};
 pub use debugging::{DebuggingError, debug};
 pub use leased_test::{LeasedTest, QueuedTest};
 pub use local::LocalPool;
-pub use runner::ProcessRunner;
 pub(crate) use runner::panic_text;
+pub use runner::{EventSink, ProcessRunner};
 pub use threads::PoolThreads;
 pub use trials::Trials;

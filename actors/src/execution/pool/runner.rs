@@ -4,7 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use actix::{Actor, Handler, Message, Recipient, SyncContext};
+use actix::{Actor, Handler, Message, SyncContext};
 use flotilla_messages::TestCase;
 
 use super::attempt::{WorkerState, attempt};
@@ -15,6 +15,9 @@ use crate::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult,
 };
 use crate::execution::process::Worker;
+
+/// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job host.
+pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
 
 /// An order to run the next lease that waits. The answer goes to the pool's scheduler.
 #[derive(Message)]
@@ -30,7 +33,7 @@ pub struct ProcessRunner {
     pub(super) worker: Option<Worker>,
     /// Made for the first test.
     pub(super) scratch_dir: Option<ScratchDir>,
-    pub(super) scheduler: Recipient<ExecutorEvent>,
+    pub(super) answers: EventSink,
 }
 
 impl Actor for ProcessRunner {
@@ -114,7 +117,7 @@ impl ProcessRunner {
     fn report(&self, what: ExecutorEventKind) {
         // At most two messages for each lease that the scheduler assigned, so they cannot pile up. If the scheduler has
         // ended, they are dropped.
-        self.scheduler.do_send(ExecutorEvent { executor: self.executor, kind: what });
+        (self.answers)(ExecutorEvent { executor: self.executor, kind: what });
     }
 }
 

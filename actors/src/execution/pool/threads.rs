@@ -5,11 +5,11 @@ use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use actix::{Addr, Recipient, SyncArbiter};
+use actix::{Addr, SyncArbiter};
 
 use super::control::{Control, Setup};
 use super::leased_test::QueuedTest;
-use super::runner::{ProcessRunner, RunNext, panic_text};
+use super::runner::{EventSink, ProcessRunner, RunNext, panic_text};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 
 /// One [`ProcessRunner`] on each of a number of threads. They answer leases themselves.
@@ -17,7 +17,7 @@ pub struct PoolThreads {
     executor: ExecutorId,
     runners: Addr<ProcessRunner>,
     control: Arc<Control>,
-    answers: Recipient<ExecutorEvent>,
+    answers: EventSink,
 }
 
 impl PoolThreads {
@@ -29,17 +29,17 @@ impl PoolThreads {
         executor: ExecutorId,
         jobs: NonZeroUsize,
         setup: Setup,
-        answers: Recipient<ExecutorEvent>,
+        answers: EventSink,
     ) -> io::Result<Self> {
         let control = Arc::new(Control::new(jobs, setup)?);
-        let (threads, shared, scheduler) = (jobs.get(), Arc::clone(&control), answers.clone());
+        let (threads, shared, sink) = (jobs.get(), Arc::clone(&control), Arc::clone(&answers));
         let runner = move || ProcessRunner {
             executor,
             worker_index: shared.worker_index(),
             control: Arc::clone(&shared),
             worker: None,
             scratch_dir: None,
-            scheduler: scheduler.clone(),
+            answers: Arc::clone(&sink),
         };
         // actix panics when a thread cannot be started.
         let started = catch_unwind(AssertUnwindSafe(move || SyncArbiter::start(threads, runner)));
@@ -67,6 +67,6 @@ impl Drop for PoolThreads {
     fn drop(&mut self) {
         self.control.stop(true);
         let what = ExecutorEventKind::Lost { reason: "the local pool has stopped".into() };
-        self.answers.do_send(ExecutorEvent { executor: self.executor, kind: what });
+        (self.answers)(ExecutorEvent { executor: self.executor, kind: what });
     }
 }
