@@ -93,6 +93,7 @@ fn rotate(home: &Home) -> Result<(), CommandError> {
     print(&format!(
         "old key: {old}\nnew key: {new}\n\
          Run `peerd start`: the peers that it finds will trust the new key instead of the old one.\n\
+         Wait until they are ready before you rotate another machine: two new keys do not find each other.\n\
          If the old key was stolen, also run this on the machines that approved it:\n  \
          peerd approve {}\n  peerd revoke {}\n",
         new.short(),

@@ -304,6 +304,8 @@ mod tests {
             link: LinkView::None,
             obstacle: None,
             remedy: None,
+            replaced: false,
+            inherits: None,
             performance: None,
             name: Some(name.to_owned()),
         }

@@ -236,7 +236,10 @@ fn trust(peer: &PeerView) -> String {
     match peer.chain.as_slice() {
         [] if peer.barred => "not trusted: revoked here".to_owned(),
         [] => "not trusted".to_owned(),
-        [_] => "trusted: approved here".to_owned(),
+        [_] => match peer.inherits {
+            Some(old) => format!("trusted in place of {}, which was approved here", old.short()),
+            None => "trusted: approved here".to_owned(),
+        },
         [through @ .., _] => format!("trusted through {}", joined(through)),
     }
 }

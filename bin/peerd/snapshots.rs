@@ -81,6 +81,8 @@ fn usable() -> PeerView {
         performance: Some(1200),
         name: Some("beta".into()),
         remedy: None,
+        replaced: false,
+        inherits: None,
     }
 }
 

@@ -156,6 +156,7 @@ pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: b
     for warning in &overview.warnings {
         line("warning", warning);
     }
+    let peers: &[PeerView] = &peers.iter().filter(|peer| !peer.replaced).cloned().collect::<Vec<_>>();
     let usable = peers.iter().filter(|peer| peer.obstacle.is_none()).count();
     let list = if verbose { peers::text(peers, false) } else { peers::table(peers) };
     text.push_str(&match peers.len() {

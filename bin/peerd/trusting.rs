@@ -124,12 +124,18 @@ fn print_change(done: &str, changed: &Changed) -> Result<(), CommandError> {
 
 fn change_text(done: &str, Changed { changed, key, follows, names }: &Changed) -> String {
     let already = if *changed { "" } else { "already " };
-    let name = names.get(key).map(|name| format!(" ({name})")).unwrap_or_default();
+    let name = match names.get(key) {
+        // A name that several machines share has the address in parentheses.
+        Some(name) if name.ends_with(')') => format!(", {name}"),
+        Some(name) => format!(" ({name})"),
+        None => String::new(),
+    };
     let mut text = format!("{already}{done}: {key}{name}\n");
-    for Consequence { key, lost } in follows {
+    for Consequence { key, lost, suspect } in follows {
         let name = names.get(key).cloned().unwrap_or_else(|| key.to_string());
         text.push_str(&match lost {
             None => format!("also trusted now: {name}\n"),
+            Some(reason) if *suspect => format!("no longer trusted: {name} ({reason})\n"),
             Some(reason) => format!(
                 "no longer trusted: {name} ({reason}); to keep it, run `peerd approve {}`\n",
                 key.short()
@@ -151,8 +157,12 @@ mod tests {
         let [beta, gamma] = [1, 2].map(|number| Fingerprint([number; 32]));
         let lost = Some("not approved by any trusted key".to_owned());
         let names = BTreeMap::from([(beta, "beta".to_owned()), (gamma, "gamma".to_owned())]);
-        let changed =
-            Changed { changed: true, key: beta, follows: vec![Consequence { key: gamma, lost }], names };
+        let changed = Changed {
+            changed: true,
+            key: beta,
+            follows: vec![Consequence { key: gamma, lost, suspect: false }],
+            names,
+        };
         assert_eq!(
             change_text("revoked", &changed),
             format!(

@@ -428,6 +428,8 @@ mod tests {
             performance,
             name: None,
             remedy: None,
+            replaced: false,
+            inherits: None,
         };
         let mut peers = vec![
             peer(1, 4, 2, Some(9000)),

@@ -3,13 +3,21 @@
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::process::Command;
+use std::rc::Rc;
 
+use actix::{Actor, Context, Handler};
+use ed25519_dalek::SigningKey;
 use flotilla_actors::content::inputs::Packs;
+use flotilla_actors::net::link::{Admission, Link, LinkEvent, LinkNews, Settings, Tls};
+use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
+use flotilla_messages::wire::Hello;
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
 use serde_json::Value;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::client::{Client, Files};
 use crate::machine::{Machine, until};
@@ -63,6 +71,10 @@ fn until_usable(who: &Machine, whom: &Machine) {
 
 fn until_logged(machine: &Machine, words: &str) {
     until(words, || machine.log().contains(words));
+}
+
+fn until_shown(machine: &Machine, words: &str) {
+    until(words, || machine.done(&["status"]).contains(words));
 }
 
 fn until_warned(machine: &Machine, words: &str) {
@@ -251,6 +263,7 @@ async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
     until_usable(&peer, &owner);
     until_usable(&owner, &peer);
     assert!(!admits(&peer, &thief).await && !admits(&owner, &thief).await);
+    assert!(peer.done(&["status"]).contains("1 of 2 peers ready"), "replaced keys are no peers");
     owner.refused(&["rotate"], 1, &["peerd stop"]);
     // A machine that never meets the new key learns of it from what the peer has on disk.
     owner.done(&["stop"]);
@@ -278,6 +291,76 @@ async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
     peer.done(&["approve", &owner.pem()]);
     until_warned(&owner, "was also replaced elsewhere");
     assert!(admits(&peer, &owner).await && !admits(&peer, &thief).await && !admits(&owner, &thief).await);
+}
+
+#[test]
+fn a_thief_does_not_hide_by_rotating_and_is_not_recommended() {
+    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    befriend(&peer, &owner);
+    let (thief, old) = (stolen_from(&owner), key(&owner).short());
+    [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
+    until_warned(&peer, "two places");
+    owner.done(&["stop"]);
+    thief.done(&["stop"]);
+    thief.done(&["rotate"]);
+    lan.start(&thief);
+    until_usable(&peer, &thief);
+    until_shown(&peer, &format!("and then replaced by {}", key(&thief).short()));
+    assert!(peer.done(&["peers"]).contains(&format!("trusted in place of {old}")));
+    lan.start(&owner);
+    until_warned(&owner, "this machine's key was replaced elsewhere");
+    until_shown(&owner, "was replaced; run `peerd rotate` here");
+    until_shown(&peer, &format!("key {old} is still announced at"));
+    let said = [&["revoke", &old][..], &["status"], &["peers"]].map(|words| peer.done(words)).concat();
+    assert!(said.contains("which was revoked") && !said.contains("approve"), "{said}");
+}
+
+#[test]
+fn one_approval_reunites_machines_that_rotated_at_the_same_time() {
+    let (lan, one, other) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    befriend(&one, &other);
+    let old = other.name();
+    for machine in [&one, &other] {
+        machine.done(&["rotate"]);
+        lan.start(machine);
+    }
+    one.done(&["approve", &other.pem()]);
+    until_usable(&other, &one);
+    until("the old key is out", || one.peer(&old)["i_trust"] == false);
+}
+
+/// Holds a link without a word, and reports whether it came up.
+struct Squatter(UnboundedSender<bool>);
+
+impl Actor for Squatter {
+    type Context = Context<Self>;
+}
+
+impl Handler<LinkNews<StatusMessage>> for Squatter {
+    type Result = ();
+
+    fn handle(&mut self, news: LinkNews<StatusMessage>, _: &mut Self::Context) {
+        // Only the first event is awaited.
+        let _ = self.0.send(matches!(news.what, LinkEvent::Up(_)));
+    }
+}
+
+#[actix_rt::test]
+async fn silent_strangers_do_not_block_a_rotation() {
+    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    befriend(&peer, &owner);
+    owner.done(&["rotate"]);
+    lan.start(&peer);
+    let (port, settings) = (peer.ports().unwrap().status, Rc::new(Settings::new(Hello::of_this_build(0))));
+    for seed in 0..36 {
+        let admission = Admission::AnyKey(TrustedKeys::from_iter([key(&peer)]));
+        let tls = Tls::new(&SigningKey::from_bytes(&[seed; 32]), admission).unwrap();
+        let (sender, mut is_up) = unbounded_channel();
+        Link::dial(0, port, None, &tls, Rc::clone(&settings), Squatter(sender).start().recipient());
+        assert_eq!(is_up.recv().await, Some(true));
+    }
+    lan.start(&owner);
+    until_usable(&peer, &owner);
 }
 
 #[actix_rt::test]

@@ -92,7 +92,7 @@ async fn approvals_and_revocations_report_their_consequences_for_other_keys() {
     else {
         panic!("another answer")
     };
-    let [Consequence { key, lost: Some(why) }] = &follows[..] else { panic!("{follows:?}") };
+    let [Consequence { key, lost: Some(why), .. }] = &follows[..] else { panic!("{follows:?}") };
     assert_eq!((changed, *key), (true, far));
     assert!(why.contains("not approved by any trusted key"), "{why}");
     cluster.until("closed", 0, 2, |view| !linked(view)).await;
@@ -100,7 +100,7 @@ async fn approvals_and_revocations_report_their_consequences_for_other_keys() {
     let Answer::Trust { changed, follows, .. } = client.ask(known.clone()).await.unwrap() else {
         panic!("another answer")
     };
-    assert_eq!((changed, follows), (true, vec![Consequence { key: far, lost: None }]));
+    assert_eq!((changed, follows), (true, vec![Consequence { key: far, lost: None, suspect: false }]));
     cluster.until_friends(0, 2).await;
     let Answer::Trust { changed, .. } = client.ask(known).await.unwrap() else { panic!("another answer") };
     assert!(!changed, "already approved");

@@ -57,19 +57,15 @@ async fn a_stranger_that_trusts_this_machine_is_shown_and_nothing_is_written() {
 #[actix_rt::test]
 async fn unknown_keys_that_crowd_the_status_port_keep_no_trusted_one_out() {
     let cluster = Cluster::start_with(2, |_, settings| settings.quotas.strangers = 2).await;
-    let mut crowd: Vec<_> = (10..20).map(|seed| call(&cluster, &stranger(seed))).collect();
-    let mut inside = 0;
-    for visitor in &mut crowd[..2] {
+    let mut crowd = Vec::new();
+    for seed in 10..20 {
+        let mut visitor = call(&cluster, &stranger(seed));
         visitor.up().await;
-        inside += 1;
+        crowd.push(visitor);
     }
-    let mut refused = 0;
-    for visitor in &mut crowd[2..] {
-        let end = visitor.refused().await.to_string();
-        assert!(end.contains("too many links of untrusted keys"), "{end}");
-        refused += 1;
+    for visitor in &mut crowd[..8] {
+        assert!(!visitor.end().await.in_order(), "it is evicted before its time is over");
     }
-    assert_eq!((inside, refused), (2, 8));
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
     cluster.end().await;

@@ -402,7 +402,7 @@ impl OpenPort {
     /// Returns what the Work port needs to dial those of other peers.
     fn dialler(&self, tls: Tls, registry: &Addr<PeerRegistry>) -> work::Dialler {
         let (settings, registry) = (Rc::clone(&self.settings), registry.clone().recipient());
-        work::Dialler { tls, settings, registry, own: self.address }
+        work::Dialler { tls, settings, registry, own: self.address, failures: Rc::default() }
     }
 }
 

@@ -11,6 +11,7 @@ use flotilla_messages::statement::{LIFETIME, MOST_APPROVALS, SKEW, SignedStateme
 
 use super::closure::Closure;
 use super::effect::{Effect, TrustRecord};
+use super::obstacle::Obstacle;
 use super::refusal::Refusal;
 use super::successors::Successors;
 
@@ -127,6 +128,8 @@ pub struct Core {
     pub(super) lineage: Vec<Handover>,
     /// The replaced keys that approvals lead to, with their depth; computed together with `trusted`.
     pub(super) replaced: BTreeMap<Fingerprint, u32>,
+    /// The successors of revoked and of disputed keys; computed together with `trusted`.
+    pub(super) suspects: BTreeMap<Fingerprint, Obstacle>,
     /// This machine's latest statement.
     issued: Option<Statement>,
     /// The highest serial seen on a statement of this machine's key.
@@ -153,6 +156,7 @@ impl Core {
             successors: Successors::default(),
             lineage: state.lineage.clone(),
             replaced: BTreeMap::new(),
+            suspects: BTreeMap::new(),
             issued: None,
             serial: 0,
             live: BTreeSet::new(),
@@ -221,6 +225,7 @@ impl Core {
     pub fn compute_trusted(&mut self, now: u64) {
         self.trusted = self.closure(now, self.policy.limit());
         self.replaced = self.replaced_in_reach(now);
+        self.suspects = self.find_suspects();
     }
 
     /// Whether this key is trusted, as of the last input.
@@ -379,7 +384,7 @@ impl Core {
             }
         }
         self.strangers.insert(issuer, statement);
-        if !known {
+        if !known && !self.suspects.contains_key(&issuer) {
             effects.push(Effect::TrustedBy(issuer));
         }
         Ok(())
@@ -465,6 +470,7 @@ impl Core {
             }
         }
         self.replaced = self.replaced_in_reach(now);
+        self.suspects = self.find_suspects();
         let lost: Vec<_> = before.keys().copied().filter(|key| !self.trusted.contains(key)).collect();
         let whole = if lost.is_empty() { Closure::default() } else { self.whole(now) };
         for key in &lost {

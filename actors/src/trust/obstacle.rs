@@ -15,6 +15,8 @@ pub enum Obstacle {
     ReplacedTwice([Fingerprint; 2]),
     /// The key is one of two successors of this key.
     Disputed(Fingerprint),
+    /// The key is a successor of this key, which was revoked here.
+    SucceedsBarred(Fingerprint),
     /// The key is reached only by a chain, and chains are off.
     ChainsOff,
     /// The key is reached only by a chain that is too long.
@@ -30,6 +32,13 @@ pub enum Obstacle {
     NotApproved,
 }
 
+impl Obstacle {
+    /// Whether the key has handed over, so that no approval can bring it back.
+    pub fn is_replacement(&self) -> bool {
+        matches!(self, Self::Replaced(_) | Self::ReplacedTwice(_))
+    }
+}
+
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -39,6 +48,7 @@ impl fmt::Display for Obstacle {
                 write!(f, "replaced by both {} and {}, so it was copied", one.short(), other.short())
             }
             Self::Disputed(old) => write!(f, "one of two keys that claim to replace {}", old.short()),
+            Self::SucceedsBarred(old) => write!(f, "replaces {}, which was revoked", old.short()),
             Self::ChainsOff => f.write_str("approved only by a trusted key, and trust.transitive is off"),
             Self::TooDeep { keys, limit } => {
                 write!(f, "its chain of approvals has {keys} keys, and the limit is {limit}")

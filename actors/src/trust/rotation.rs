@@ -34,7 +34,7 @@ impl Core {
         &self.lineage
     }
 
-    /// Returns a warning if somebody else has handed over this machine's key, or the one before it.
+    /// Returns a warning if somebody else has handed over this machine's key, or an earlier one.
     pub fn takeover_warning(&self) -> Option<String> {
         if let Some(handover) = self.successors.of(&self.own_fingerprint).first() {
             return Some(format!(
@@ -42,7 +42,7 @@ impl Core {
                 handover.successor().short()
             ));
         }
-        let disputed = self.lineage.last().filter(|last| self.successors.of(&last.old()).len() > 1)?;
+        let disputed = self.lineage.iter().rfind(|own| self.successors.of(&own.old()).len() > 1)?;
         Some(format!(
             "this machine's former key {} was also replaced elsewhere; machines that approved it need `peerd approve {}`",
             disputed.old().short(),
@@ -84,13 +84,36 @@ impl Core {
         }
     }
 
-    /// Returns the dispute that keeps this key from taking the place of an approved one, if there is one.
-    pub(super) fn dispute(&self, key: &Fingerprint) -> Option<Obstacle> {
-        let names_it = |old: &&Fingerprint| match self.successors.of(old) {
-            [one, other] => one.successor() == *key || other.successor() == *key,
-            _ => false,
-        };
-        self.replaced.keys().find(names_it).map(|old| Obstacle::Disputed(*old))
+    /// Computes the keys that a thief may hold: those that follow a revoked or a disputed key, by any number of handovers.
+    pub(super) fn find_suspects(&self) -> BTreeMap<Fingerprint, Obstacle> {
+        let disputed = self.replaced.keys().filter(|old| self.successors.of(old).len() > 1);
+        let mut open: Vec<_> = disputed.map(|old| (*old, Obstacle::Disputed(*old))).collect();
+        // These are taken first, so a revocation outweighs a dispute.
+        open.extend(self.barred.iter().map(|old| (*old, Obstacle::SucceedsBarred(*old))));
+        let mut suspects = BTreeMap::new();
+        while let Some((old, why)) = open.pop() {
+            for new in self.successors.of(&old).iter().map(Handover::successor) {
+                if !self.approvals.contains_key(&new) && !suspects.contains_key(&new) {
+                    suspects.insert(new, why.clone());
+                    open.push((new, why.clone()));
+                }
+            }
+        }
+        suspects
+    }
+
+    /// Returns the key approved here whose place this key has taken, unless it has an approval of its own.
+    pub(super) fn inherits(&self, key: &Fingerprint) -> Option<Fingerprint> {
+        if self.trusted.depth(key) != Some(1) || self.approvals.contains_key(key) {
+            return None;
+        }
+        self.approvals.keys().copied().find(|old| self.stands_for(old) == Some(*key))
+    }
+
+    /// Returns a warning if handovers may have been dropped for lack of room.
+    pub(super) fn crowding_warning(&self) -> Option<String> {
+        let warning = "too many keys were replaced to remember them all; `peerd revoke` stolen keys here";
+        self.successors.is_full().then(|| warning.to_owned())
     }
 
     /// Computes the replaced keys that approvals lead to, each with the length of the shortest chain.

@@ -64,6 +64,31 @@ fn a_thief_who_rotates_first_and_again_loses_it_all_when_the_owner_rotates() {
 }
 
 #[test]
+fn all_successors_of_a_disputed_or_revoked_key_are_shown_as_such() {
+    let mut host = Host::with_chain();
+    for (old, new) in [(1, 6), (6, 7), (1, 4)] {
+        rotate(&mut host, old, new);
+    }
+    let why =
+        |host: &Host, key| host.core.standings(NOW).into_iter().find(|one| one.key == name(key))?.trust.err();
+    for key in [4, 7] {
+        assert_eq!(why(&host, key), Some(Obstacle::Disputed(name(1))));
+    }
+    host.hear(NOW, Input::Revoke(name(1)));
+    assert_eq!(why(&host, 7), Some(Obstacle::SucceedsBarred(name(1))));
+    assert!(why(&host, 1).unwrap().is_replacement());
+}
+
+#[test]
+fn a_dispute_about_any_former_key_is_a_warning() {
+    let mut state = Host::with_chain().state();
+    let sign = |old, new| Handover::sign(&secret(old), &secret(new));
+    (state.lineage, state.handovers) = (vec![sign(4, 5), sign(5, 0)], vec![sign(4, 7)]);
+    let core = Core::new(secret(0).verifying_key(), Policy::default(), state);
+    assert!(core.takeover_warning().unwrap().contains(&name(4).short()));
+}
+
+#[test]
 fn revoking_any_key_of_a_line_withdraws_the_approval() {
     for revoked in [1, 4, 5] {
         let mut host = Host::with_chain();
@@ -93,6 +118,7 @@ fn made_up_handovers_do_not_crowd_out_a_real_one() {
         let handover = Handover::sign(&SigningKey::from_bytes(&seed), &last);
         host.hear(NOW, Input::Handover { from: name(3), handover });
     }
+    assert!(host.core.crowding_warning().is_some());
     let effects = rotate(&mut host, 3, 4);
     assert!(matches!(&effects[0], Effect::Store(TrustRecord::Handovers(_, none)) if none.is_empty()));
     assert_eq!(host.hear(NOW, relayed(1, 5, 6)), []);

@@ -23,6 +23,8 @@ pub struct Standing {
     pub trusts_me: Option<Vec<Fingerprint>>,
     /// Whether the peer was revoked here.
     pub barred: bool,
+    /// The key approved here that the peer has replaced, if it is trusted only for that.
+    pub inherits: Option<Fingerprint>,
 }
 
 impl Core {
@@ -32,6 +34,8 @@ impl Core {
         keys.extend(self.barred.iter().chain(self.statements.keys()).chain(self.strangers.keys()));
         let whole = self.whole(now);
         keys.extend(whole.keys());
+        keys.extend(self.replaced.keys().chain(self.suspects.keys()));
+        keys.remove(&self.own_fingerprint);
         let backwards = self.backwards(now);
         keys.into_iter()
             .map(|key| Standing {
@@ -39,6 +43,7 @@ impl Core {
                 trust: self.trusted.chain(&key).ok_or_else(|| self.obstacle(now, &whole, &key)),
                 trusts_me: self.trusts_me(&backwards, &key),
                 barred: self.barred.contains(&key),
+                inherits: self.inherits(&key),
             })
             .collect()
     }
@@ -51,11 +56,14 @@ impl Core {
 
     /// Returns why this key is not trusted, given that it is not. `whole` is [`whole`](Self::whole) at the same `now`.
     pub(super) fn obstacle(&self, now: u64, whole: &Closure, key: &Fingerprint) -> Obstacle {
+        if let Some(obstacle) = self.withdrawal(key) {
+            return obstacle;
+        }
         if self.barred.contains(key) {
             return Obstacle::Barred;
         }
-        if let Some(obstacle) = self.withdrawal(key).or_else(|| self.dispute(key)) {
-            return obstacle;
+        if let Some(obstacle) = self.suspects.get(key) {
+            return obstacle.clone();
         }
         if let Some(keys) = whole.depth(key) {
             let limit = self.policy.limit();

@@ -67,6 +67,8 @@ pub enum TrustOrder {
         all: ByteBuf,
         /// Those that the linked peers have not been sent.
         new: ByteBuf,
+        /// The old keys of all of them.
+        replaced: BTreeSet<Fingerprint>,
     },
     /// Send this statement to these peers.
     Tell {
@@ -211,8 +213,8 @@ pub struct Standings {
     pub statement: Option<(u64, u64)>,
     /// Which change is not on disk, and why.
     pub unsaved_reason: Option<String>,
-    /// A warning if somebody else has handed over this machine's key.
-    pub takeover: Option<String>,
+    /// Warnings about handovers.
+    pub warnings: Vec<String>,
 }
 
 /// Stops the actor.
@@ -277,7 +279,10 @@ impl TrustStore {
                     [through @ .., _] if !through.is_empty() => {
                         log::info!(target: "trust", "now trusted: {key}, through {}", joined(through));
                     }
-                    _ => log::info!(target: "trust", "now trusted: {key}, approved here"),
+                    _ => match self.ledger.core().inherits(key) {
+                        Some(old) => log::info!(target: "trust", "now trusted: {key}, in place of {old}"),
+                        None => log::info!(target: "trust", "now trusted: {key}, approved here"),
+                    },
                 }
                 self.trusted.insert(*key);
                 self.decide(Decision::Trusted(*key));
@@ -324,7 +329,8 @@ impl TrustStore {
 
     fn spread(&self, new: Vec<u8>) {
         let all = Handover::join(self.ledger.core().handovers()).into();
-        self.orders.do_send(TrustOrder::Handovers { all, new: new.into() });
+        let replaced = self.ledger.core().handovers().map(Handover::old).collect();
+        self.orders.do_send(TrustOrder::Handovers { all, new: new.into(), replaced });
     }
 
     /// Handles those of the handovers that the core wants, up to the first bad one.
@@ -481,9 +487,12 @@ impl Handler<Command> for TrustStore {
 /// Returns what these effects mean for keys other than `but`.
 pub fn follows(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
     let of = |effect: &Effect| match effect {
-        Effect::Trust { key, .. } if key != but => Some(Consequence { key: *key, lost: None }),
+        Effect::Trust { key, .. } if key != but => {
+            Some(Consequence { key: *key, lost: None, suspect: false })
+        }
         Effect::Distrust { key, reason } if key != but => {
-            Some(Consequence { key: *key, lost: Some(reason.to_string()) })
+            let suspect = matches!(reason, Obstacle::SucceedsBarred(_));
+            Some(Consequence { key: *key, lost: Some(reason.to_string()), suspect })
         }
         _ => None,
     };
@@ -548,7 +557,7 @@ impl Handler<GetStandings> for TrustStore {
             trusted: core.trusted().count(),
             statement: self.ledger.published().map(|own| (own.content().serial, own.content().expires)),
             unsaved_reason: self.unsaved_reason.clone(),
-            takeover: core.takeover_warning(),
+            warnings: core.takeover_warning().into_iter().chain(core.crowding_warning()).collect(),
         })
     }
 }

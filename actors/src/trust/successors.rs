@@ -47,9 +47,14 @@ impl Successors {
         }
     }
 
+    /// Whether all places are taken.
+    pub fn is_full(&self) -> bool {
+        self.0.len() >= MOST_REPLACED
+    }
+
     /// Whether a handover of this key fits without dropping another.
     pub fn has_room_for(&self, old: &Fingerprint) -> bool {
-        self.0.len() < MOST_REPLACED || self.is_replaced(old)
+        !self.is_full() || self.is_replaced(old)
     }
 
     /// Adds a handover if it is news.

@@ -223,6 +223,9 @@ pub struct Consequence {
     pub key: Fingerprint,
     /// `None`: the key is now trusted. Otherwise the reason why it no longer is.
     pub lost: Option<String>,
+    /// Whether it is a successor of a revoked key, and so may be a thief's.
+    #[serde(default)]
+    pub suspect: bool,
 }
 
 /// A daemon's view of itself.
@@ -379,4 +382,10 @@ pub struct PeerView {
     /// What the user can do about the obstacle, such as a command.
     #[serde(default)]
     pub remedy: Option<String>,
+    /// Whether the key has handed over, so that it no longer stands for a machine.
+    #[serde(default)]
+    pub replaced: bool,
+    /// The key approved on this machine that it has replaced, if it is trusted only for that.
+    #[serde(default)]
+    pub inherits: Option<Fingerprint>,
 }

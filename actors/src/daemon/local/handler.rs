@@ -315,7 +315,7 @@ impl LocalHandler {
         let ports = ports.into_iter().filter_map(|(name, gate)| Some(port(name, &gate?))).collect();
         let mut warnings = self.info.warnings.clone();
         warnings.extend(shown.standings.unsaved_reason);
-        warnings.extend(shown.standings.takeover);
+        warnings.extend(shown.standings.warnings);
         warnings.extend(shown.warnings);
         Overview {
             fingerprint: self.info.fingerprint,

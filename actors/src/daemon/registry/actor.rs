@@ -13,6 +13,7 @@ use flotilla_messages::wire::Versions;
 use tokio::net::TcpStream;
 
 use super::core::{Core, Effect, Input};
+use super::twins::replaced_but_present;
 use super::view::{Viewpoint, view};
 use crate::daemon::DaemonEvent;
 use crate::daemon::status::{DialPeer, Doubt, LinkReport};
@@ -336,12 +337,9 @@ impl PeerRegistry {
                 None => view(key, self.core.table().get(&key), standing, here),
             });
         }
-        PeerSnapshot {
-            peers,
-            heard: census.map(|census| heard(&census)),
-            standings,
-            warnings: self.core.warnings(),
-        }
+        let mut warnings = self.core.warnings(&standings.keys);
+        warnings.extend(replaced_but_present(&peers));
+        PeerSnapshot { peers, heard: census.map(|census| heard(&census)), standings, warnings }
     }
 }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::LinkView;
+use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::wire::Versions;
 
 use super::table::{PeerRecord, RegistryTable};
@@ -14,7 +14,7 @@ use super::twins::Twins;
 use crate::daemon::status::LinkReport;
 use crate::net::discovery::{LinkFeedback, OwnState};
 use crate::net::membership::{Peer, Why};
-use crate::trust::Decision;
+use crate::trust::{Decision, Standing};
 
 /// What the registry receives.
 #[derive(Debug)]
@@ -130,8 +130,8 @@ impl Core {
     }
 
     /// The warnings about keys that were used in two places.
-    pub fn warnings(&self) -> Vec<String> {
-        self.twins.warnings()
+    pub fn warnings(&self, standings: &[Standing]) -> Vec<String> {
+        self.twins.warnings(standings)
     }
 
     /// The protocol versions spoken here.
@@ -155,7 +155,7 @@ impl Core {
                 effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
             }
             // The handlers of the ports close its links.
-            Input::Decision(Decision::Distrusted(key)) => self.twins.forget(key),
+            Input::Decision(Decision::Distrusted(key)) => self.twins.distrusted(key),
             Input::Decision(Decision::Issued(serial)) => {
                 self.state.serial = serial;
                 effects.push(Effect::Announce(self.state));
@@ -253,6 +253,11 @@ impl Core {
             }
             LinkReport::Shown { key, view } => {
                 self.table.change(now, key, |seen| {
+                    seen.has_refused = match view {
+                        LinkView::Up { .. } => false,
+                        LinkView::Down { cause: LinkFailure::Distrust, .. } => true,
+                        _ => seen.has_refused,
+                    };
                     seen.link = (view != LinkView::None).then_some(view);
                 });
                 self.check(now, key, effects);

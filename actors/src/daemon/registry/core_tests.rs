@@ -93,6 +93,19 @@ fn a_restarted_peer_keeps_nothing_it_reported_unless_its_link_is_up() {
     assert!(seen.hello.is_none() && seen.load.is_none());
 }
 
+/// Regression: during the next dial its old statement counted again, and `peerd pair` said "Already paired".
+#[test]
+fn a_refusal_holds_until_a_link_is_up() {
+    let mut core = core();
+    let down = |cause| LinkView::Down { reason: String::new(), cause };
+    for view in [down(LinkFailure::Distrust), LinkView::Dialling, down(LinkFailure::Other)] {
+        handled(&mut core, Input::Link(LinkReport::Shown { key: BOB, view }));
+        assert!(core.table().get(&BOB).unwrap().has_refused);
+    }
+    up(&mut core);
+    assert!(!core.table().get(&BOB).unwrap().has_refused);
+}
+
 #[test]
 fn decisions_of_trust_reach_discovery() {
     let mut core = core();

@@ -27,6 +27,8 @@ pub struct PeerRecord {
     pub hello: Option<(SocketAddr, Hello)>,
     /// The state of its links, as shown to users; `None` instead of [`LinkView::None`].
     pub link: Option<LinkView>,
+    /// Whether it has refused this machine's key since a link was last up. Unlike `link`, this outlasts the next dial.
+    pub has_refused: bool,
     /// Its load, as it reported it.
     pub load: Option<Load>,
     /// Its speed as reported by runners, in thousandths of one job slot of this machine.

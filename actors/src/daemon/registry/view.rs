@@ -8,6 +8,7 @@ use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
 
 use super::table::PeerRecord;
+use crate::net::link::KEY_REPLACED;
 use crate::net::membership::Why;
 use crate::trust::{Obstacle, Standing};
 
@@ -41,7 +42,7 @@ pub fn view(
     let hello = seen.hello.as_ref().map(|(_, hello)| hello);
     let chain = standing.and_then(|standing| standing.trust.as_deref().ok()).unwrap_or_default();
     // A peer that has refused this machine may have issued a statement since that was not received.
-    let trusts_me = standing.filter(|_| !refuses(seen)).and_then(|standing| standing.trusts_me.as_deref());
+    let trusts_me = standing.filter(|_| !seen.has_refused).and_then(|standing| standing.trusts_me.as_deref());
     let heard = peer.map(|peer| from.now.saturating_duration_since(peer.last_heard));
     let label = peer.and_then(|peer| peer.presence.label);
     let named = || hello.map(|hello| untrusted_text(&hello.name, NAME)).filter(|name| !name.is_empty());
@@ -63,6 +64,9 @@ pub fn view(
         link: seen.link.clone().unwrap_or(LinkView::None),
         remedy: unusable.as_ref().and_then(|unusable| unusable.remedy.clone()),
         obstacle: unusable.map(|unusable| unusable.reason),
+        replaced: standing
+            .is_some_and(|standing| standing.trust.as_ref().is_err_and(Obstacle::is_replacement)),
+        inherits: standing.and_then(|standing| standing.inherits),
         performance: seen.performance,
         name: label.and_then(|label| label.name.shown()).or_else(named),
     }
@@ -114,6 +118,10 @@ fn unusable(
         (Some(LinkView::Dialling), None) => because("connecting"),
         (Some(LinkView::Down { reason, cause }), None) => {
             let (reason, remedy) = match cause {
+                LinkFailure::Distrust if reason.contains(KEY_REPLACED) => (
+                    "says that this machine's key was replaced".to_owned(),
+                    Some("run `peerd rotate` here".to_owned()),
+                ),
                 LinkFailure::Distrust => (
                     if trusted_before(seen, standing, from.own) {
                         "no longer trusts this machine".to_owned()
@@ -130,11 +138,6 @@ fn unusable(
         (Some(LinkView::None) | None, None) if seen.peer.is_none() => because("not seen on the network"),
         (Some(LinkView::None) | None, None) => because("not connected yet"),
     }
-}
-
-/// Whether the peer closed its link because it does not trust this machine.
-fn refuses(seen: &PeerRecord) -> bool {
-    matches!(seen.link, Some(LinkView::Down { cause: LinkFailure::Distrust, .. }))
 }
 
 /// Whether the peer has trusted this machine: a link was up, which needs trust on both sides, or its last known statement
@@ -163,6 +166,7 @@ fn untrusted(key: Fingerprint, obstacle: &Obstacle, trusts_me: bool) -> Unusable
         Obstacle::Replaced(_) | Obstacle::ReplacedTwice(_) => {
             Unusable { reason: obstacle.to_string(), remedy: None }
         }
+        Obstacle::SucceedsBarred(_) => Unusable { reason: format!("not trusted: {obstacle}"), remedy: None },
         Obstacle::Disputed(_) => Unusable {
             reason: format!("not trusted: {obstacle}"),
             remedy: Some(format!("{command} only if `peerd fingerprint` prints that on the right machine")),
@@ -191,7 +195,7 @@ mod tests {
     }
 
     fn trusted() -> Standing {
-        Standing { key: KEY, trust: Ok(vec![KEY]), trusts_me: None, barred: false }
+        Standing { key: KEY, trust: Ok(vec![KEY]), trusts_me: None, barred: false, inherits: None }
     }
 
     fn heard() -> Peer {
@@ -283,6 +287,7 @@ mod tests {
     fn a_peer_that_has_withdrawn_its_trust_no_longer_trusts_this_machine() {
         let refused = LinkView::Down { reason: "refused".to_owned(), cause: LinkFailure::Distrust };
         let mut refusing = seen(Some(refused), None);
+        refusing.has_refused = true;
         let shown = |seen: &PeerRecord, standing: &Standing| view(KEY, Some(seen), Some(standing), here());
         let new = shown(&refusing, &trusted());
         assert_eq!(new.obstacle.as_deref(), Some("does not trust this machine yet"));

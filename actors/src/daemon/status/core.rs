@@ -18,7 +18,7 @@ use flotilla_messages::wire::Hello;
 use serde_bytes::ByteBuf;
 
 use super::effect::{Effect, Input, Twin};
-use crate::net::link::{Allowance, End, KEY_NOT_TRUSTED, LinkId};
+use crate::net::link::{Allowance, End, KEY_NOT_TRUSTED, KEY_REPLACED, LinkId};
 use crate::trust::TrustOrder;
 
 #[derive(Debug)]
@@ -66,6 +66,8 @@ pub struct Core {
     lineage: ByteBuf,
     /// All handovers that are known here.
     handovers: ByteBuf,
+    /// The old keys of those handovers.
+    replaced: BTreeSet<Fingerprint>,
     links: BTreeMap<LinkId, LiveLink>,
     dials: BTreeMap<Fingerprint, Dial>,
     last_number: u64,
@@ -87,6 +89,7 @@ impl Core {
             statement: None,
             lineage: ByteBuf::new(),
             handovers: ByteBuf::new(),
+            replaced: BTreeSet::new(),
             links: BTreeMap::new(),
             dials: BTreeMap::new(),
             last_number: 0,
@@ -252,7 +255,9 @@ impl Core {
                 }
                 _ => {}
             }
-            return self.end_link(link, "key not trusted", effects);
+            // If a thief has replaced the key, this is how its owner finds out.
+            let reason = if self.replaced.contains(&key) { KEY_REPLACED } else { "key not trusted" };
+            return self.end_link(link, reason, effects);
         }
         if !live.mutual {
             live.mutual = true;
@@ -389,7 +394,11 @@ impl Core {
             effects.push(Effect::Linked { key, address: left.address, hello: left.hello.clone() });
         }
         let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
-        let cause = if revoked { LinkFailure::Distrust } else { LinkFailure::Other };
+        let replaced = matches!(end, End::ByeByPeer(reason) if reason == KEY_REPLACED);
+        if replaced && !stranger {
+            effects.push(Effect::Twin(Twin::Successor { witness: key }));
+        }
+        let cause = if revoked || replaced { LinkFailure::Distrust } else { LinkFailure::Other };
         let (mut reason, mut cause) = (end.to_string(), cause);
         if dialled {
             // The expected key answered, so this is the peer. If it refuses here, it refuses at its other addresses
@@ -424,8 +433,8 @@ impl Core {
                 }
             }
             TrustOrder::Lineage(lineage) => self.lineage = lineage,
-            TrustOrder::Handovers { all, new } => {
-                self.handovers = all;
+            TrustOrder::Handovers { all, new, replaced } => {
+                (self.handovers, self.replaced) = (all, replaced);
                 self.broadcast(&StatusMessage::Handovers { handovers: new, statement: None }, effects);
             }
             TrustOrder::Tell { to, statement } => {
@@ -447,6 +456,9 @@ impl Core {
                     Some(from) => self.tell(from, &message, effects),
                     None => self.broadcast(&message, effects),
                 }
+            }
+            TrustOrder::Close { key, reason } if reason.is_replacement() => {
+                self.close(key, KEY_REPLACED, effects);
             }
             TrustOrder::Close { key, reason } => {
                 let reason = format!("{KEY_NOT_TRUSTED}: {reason}");
@@ -509,12 +521,10 @@ impl Core {
 /// True if another dial soon would end in the same way.
 fn hopeless(end: &End) -> bool {
     match end {
-        End::Insecure(_)
-        | End::OtherKey { .. }
-        | End::RefusedByPeer { .. }
-        | End::RefusedByUs { .. }
-        | End::Violated(_) => true,
-        End::Unreachable(_)
+        End::Insecure(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => true,
+        // The port admits any key, and peers of other versions are not dialled: a refusal means that it is busy.
+        End::RefusedByPeer { .. }
+        | End::Unreachable(_)
         | End::Checked
         | End::Late(_)
         | End::Closed(_)

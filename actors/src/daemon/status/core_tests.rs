@@ -225,6 +225,14 @@ fn statements_go_to_those_who_are_named_and_questions_to_all_who_may_answer() {
 }
 
 #[test]
+fn a_busy_port_is_dialled_again_soon() {
+    let mut one = One::new(true);
+    one.dial();
+    let busy = End::RefusedByPeer { reason: "full".into(), their_version: Hello::of_this_build(1).versions };
+    assert_eq!(one.ended(FIRST, busy)[0], Effect::Failed { key: key(1), hopeless: false });
+}
+
+#[test]
 fn silence_is_shown_while_it_lasts() {
     let mut one = One::new(true);
     one.mutual(THEIRS);

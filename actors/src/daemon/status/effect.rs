@@ -176,4 +176,9 @@ pub enum Twin {
         /// The trusted peer that says so; `None` if the daemon has proved it here.
         witness: Option<Fingerprint>,
     },
+    /// Somebody else has handed over this machine's key.
+    Successor {
+        /// The trusted peer that says so.
+        witness: Fingerprint,
+    },
 }

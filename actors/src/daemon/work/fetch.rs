@@ -6,6 +6,7 @@
 //!
 //! The client chooses no address: the holder is dialled on the host where it has proved its key to this daemon.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -26,6 +27,7 @@ use tokio::time::{Instant, timeout};
 use super::input_store::{Cut, CutOut, Fetched, GiveUp, InputStore, PutFetched};
 use super::messages::FetchEnded;
 use crate::daemon::registry::GetWorkAddress;
+use crate::kit::rate_limit::StrangerLog;
 use crate::net::link::{Close, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls, WaitForCapacity};
 
 /// The maximum time to receive the next piece; on the serving end, the maximum time until there is room to send it.
@@ -50,6 +52,8 @@ pub struct Dialler {
     pub registry: Recipient<GetWorkAddress>,
     /// The address that this daemon's Work port listens on.
     pub own: SocketAddr,
+    /// Limits the log lines about failed fetches, by client and across jobs.
+    pub failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
 }
 
 /// Whether a client may have this address dialled by a daemon that listens on `own`. Services on loopback count on being
@@ -68,6 +72,7 @@ pub struct Fetcher {
     inputs: Addr<InputStore>,
     ended: Recipient<FetchEnded>,
     link: Option<Addr<Link<WorkMessage>>>,
+    failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
     begun: Instant,
     last_piece: Instant,
     is_over: bool,
@@ -100,7 +105,7 @@ impl Fetcher {
         ended: Recipient<FetchEnded>,
     ) -> Addr<Self> {
         let FetchRequest { client, blobs, holder, ticket } = request;
-        let Dialler { tls, settings, registry, own } = dialler.clone();
+        let Dialler { tls, settings, registry, own, failures } = dialler.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
             context.spawn(found.map(move |found, this, context| match found.ok().flatten() {
@@ -121,6 +126,7 @@ impl Fetcher {
                 inputs,
                 ended,
                 link: None,
+                failures,
                 begun: now,
                 last_piece: now,
                 is_over: false,
@@ -140,7 +146,10 @@ impl Fetcher {
             self.ended.do_send(FetchEnded { left: self.left, missing: Vec::new() });
             return context.stop();
         }
-        log::info!(target: "work", "cannot fetch {} blobs from another peer: {why}", self.wanted.len());
+        if let Some(left_out) = self.failures.borrow_mut().pass(Instant::now().into_std(), self.client) {
+            let count = self.wanted.len();
+            log::info!(target: "work", "cannot fetch {count} blobs from another peer: {why}{left_out}");
+        }
         let missing: Vec<_> = self.wanted.iter().copied().collect();
         let given_up = self.inputs.send(GiveUp { client: self.client, blobs: self.wanted.clone() });
         context.spawn(wrap_future::<_, Self>(given_up).map(|left, this, context| {

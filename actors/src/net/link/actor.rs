@@ -248,9 +248,14 @@ impl<M: WireMessage> Link<M> {
         self.secured = Some((key, peer, exporter));
         let held = self.settings.open.enter();
         let pump = pump(stream, Rc::clone(&self.outgoing), context.address().recipient(), held);
+        let link = context.address();
         match self.slot.clone() {
             // A connection that is refused below stays half-open while it is being closed.
-            Some(slot) => actix_rt::spawn(async move { slot.until_evicted(pump).await.unwrap_or_default() }),
+            Some(slot) => actix_rt::spawn(async move {
+                if let Err(end) = slot.until_evicted(pump).await {
+                    link.do_send(InboundFrame::Broke(end));
+                }
+            }),
             None => actix_rt::spawn(pump),
         };
         let Some(allowance) = self.admission.allowance(peer) else {

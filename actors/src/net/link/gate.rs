@@ -20,6 +20,8 @@ const REMEMBERED: usize = 32;
 
 /// Why a half-open connection had to give way.
 const EVICTED: &str = "too many unfinished connections";
+/// Why the link of an untrusted key had to give way.
+const TOO_MANY_STRANGERS: &str = "too many links of untrusted keys";
 
 /// Quotas of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +32,7 @@ pub struct Quotas {
     pub links: usize,
     /// Maximum number of links of one key.
     pub per_key: usize,
-    /// Maximum number of links of untrusted keys. Each of them has at most one.
+    /// Maximum number of links of untrusted keys, one for each. Beyond it, each new one displaces an older one.
     pub strangers: usize,
 }
 
@@ -77,7 +79,8 @@ struct GateCounts {
     half_open: HalfOpen<Rc<Notify>>,
     keys: BTreeMap<Fingerprint, usize>,
     keyed: usize,
-    strangers: usize,
+    /// A fresh key costs nothing, so its link gives way by the same rules.
+    strangers: HalfOpen<Rc<Notify>>,
     refused: u64,
     refusals: VecDeque<RefusedConnection>,
     log: StrangerLog<IpAddr>,
@@ -87,8 +90,9 @@ struct GateCounts {
 pub struct Slot {
     gate: Rc<Gate>,
     arrival: Arrival,
+    familiar: bool,
     evicted: Rc<Notify>,
-    key: RefCell<Option<(Fingerprint, Allowance)>>,
+    key: RefCell<Option<Fingerprint>>,
 }
 
 impl Gate {
@@ -108,7 +112,7 @@ impl Gate {
         }
         let evicted = Rc::default();
         half_open.insert(arrival, familiar, Rc::clone(&evicted));
-        Slot { gate: Rc::clone(self), arrival, evicted, key: RefCell::new(None) }
+        Slot { gate: Rc::clone(self), arrival, familiar, evicted, key: RefCell::new(None) }
     }
 
     /// Records a refused connection, and logs it unless too many of them are logged already.
@@ -162,16 +166,21 @@ impl Slot {
             Allowance::OneMessage if of_key > 0 => {
                 return Err("an untrusted key may have only one link".into());
             }
-            Allowance::OneMessage if inside.strangers >= strangers => {
-                return Err("too many links of untrusted keys".into());
-            }
+            Allowance::OneMessage if strangers == 0 => return Err(TOO_MANY_STRANGERS.into()),
             _ => {}
         }
         inside.half_open.remove(self.arrival).ok_or(EVICTED)?;
         inside.keyed += 1;
-        inside.strangers += usize::from(allowance == Allowance::OneMessage);
+        if allowance == Allowance::OneMessage {
+            if inside.strangers.count() >= strangers
+                && let Some(evicted) = inside.strangers.evict()
+            {
+                evicted.notify_one();
+            }
+            inside.strangers.insert(self.arrival, self.familiar, Rc::clone(&self.evicted));
+        }
         *inside.keys.entry(key).or_default() += 1;
-        *self.key.borrow_mut() = Some((key, allowance));
+        *self.key.borrow_mut() = Some(key);
         Ok(())
     }
 
@@ -187,7 +196,10 @@ impl Slot {
     pub async fn until_evicted<T>(&self, work: impl Future<Output = T>) -> Result<T, End> {
         tokio::select! {
             biased;
-            () = self.evicted.notified() => Err(End::RefusedByUs { reason: EVICTED.to_owned() }),
+            () = self.evicted.notified() => {
+                let reason = if self.key.borrow().is_some() { TOO_MANY_STRANGERS } else { EVICTED };
+                Err(End::RefusedByUs { reason: reason.to_owned() })
+            }
             done = work => Ok(done),
         }
     }
@@ -197,9 +209,9 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut inside = self.gate.inside.borrow_mut();
         inside.half_open.remove(self.arrival);
-        if let Some((key, allowance)) = self.key.borrow_mut().take() {
+        if let Some(key) = self.key.borrow_mut().take() {
             inside.keyed -= 1;
-            inside.strangers -= usize::from(allowance == Allowance::OneMessage);
+            inside.strangers.remove(self.arrival);
             count_down(&mut inside.keys, key);
         }
     }
@@ -233,7 +245,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn only_connections_without_an_admitted_key_are_evicted() {
+    async fn a_new_connection_evicts_only_those_without_an_admitted_key() {
         let gate = Gate::new(Quotas { half_open: 1, strangers: 0, ..Quotas::default() });
         let mut slot = slots(&gate);
         let friend = slot();
@@ -242,6 +254,21 @@ mod tests {
         assert!(refused.admit_key(Fingerprint([2; 32]), Allowance::OneMessage).is_err());
         let new = slot();
         for (slot, stays) in [(friend, true), (refused, false), (new, true)] {
+            assert_eq!(slot.until_evicted(async {}).await.is_ok(), stays);
+        }
+    }
+
+    #[actix_rt::test]
+    async fn a_stranger_evicts_the_oldest_stranger_of_the_busiest_address() {
+        let gate = Gate::new(Quotas { strangers: 3, ..Quotas::default() });
+        let mut slots = Vec::new();
+        for (number, host) in (0..).zip([1, 2, 2, 2, 3]) {
+            let slot =
+                gate.enter(Arrival { from: [10, 0, 0, host].into(), number: u64::from(number) }, false);
+            assert_eq!(slot.admit_key(Fingerprint([number; 32]), Allowance::OneMessage), Ok(()));
+            slots.push(slot);
+        }
+        for (slot, stays) in slots.iter().zip([true, false, false, true, true]) {
             assert_eq!(slot.until_evicted(async {}).await.is_ok(), stays);
         }
     }
@@ -257,7 +284,6 @@ mod tests {
         assert!(three.admit_key(friend, Allowance::Full).is_err());
         assert_eq!(three.admit_key(stranger, Allowance::OneMessage), Ok(()));
         assert!(four.admit_key(stranger, Allowance::OneMessage).is_err(), "one for each stranger");
-        assert!(four.admit_key(Fingerprint([3; 32]), Allowance::OneMessage).is_err(), "and few in all");
         assert_eq!(four.admit_key(Fingerprint([4; 32]), Allowance::Full), Ok(()), "they crowd out nobody");
         assert!(slot().admit_key(Fingerprint([5; 32]), Allowance::Full).is_err(), "all places are taken");
         drop(one);
@@ -265,7 +291,7 @@ mod tests {
         drop((two, three, four));
         assert_eq!(gate.occupancy(), Occupancy::default());
         let inside = gate.inside.borrow();
-        assert!(inside.keys.is_empty() && inside.strangers == 0);
+        assert!(inside.keys.is_empty() && inside.strangers.count() == 0);
     }
 
     #[test]

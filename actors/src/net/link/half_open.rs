@@ -16,7 +16,7 @@ pub struct Arrival {
     pub number: u64,
 }
 
-/// Connections that have not proved a key yet, each with a `T`.
+/// Connections that have not proved a trusted key, each with a `T`.
 #[derive(Default)]
 pub struct HalfOpen<T> {
     addresses: BTreeMap<IpAddr, OfAddress<T>>,

@@ -55,7 +55,7 @@ pub use actor::{
     SendMessageError, Settings, WaitForCapacity,
 };
 pub use core::{Allowance, Core, Effect, Input, Timing};
-pub use end::{End, KEY_NOT_TRUSTED, SHUTTING_DOWN, Stage, words_of_peer};
+pub use end::{End, KEY_NOT_TRUSTED, KEY_REPLACED, SHUTTING_DOWN, Stage, words_of_peer};
 pub use frame::WireMessage;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
 pub use listen::{Listening, listen};

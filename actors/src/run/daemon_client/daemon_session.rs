@@ -232,6 +232,8 @@ mod tests {
             performance: None,
             name: None,
             remedy: None,
+            replaced: false,
+            inherits: None,
         }
     }
 

@@ -74,6 +74,8 @@ mod tests {
             performance: None,
             name: name.map(str::to_owned),
             remedy: None,
+            replaced: false,
+            inherits: None,
         }
     }
 

@@ -160,23 +160,15 @@ async fn strangers_do_not_crowd_out_those_who_are_trusted() {
     let (mut a, mut b) = Peer::pair();
     b.quotas = Quotas { strangers: 2, ..Quotas::default() };
     let listening = b.listen_with(b.open_tls()).await;
-    let mut refused = 0;
-    for seed in 10..16 {
-        let mut stranger = Peer::new(seed);
+    let mut strangers: Vec<_> = (10..16).map(Peer::new).collect();
+    for stranger in &mut strangers {
         stranger.dial_with(&listening, None, &stranger.open_tls());
-        match stranger.event().await {
-            crate::net::link::LinkEvent::Up(_) => {}
-            crate::net::link::LinkEvent::Ended(End::RefusedByPeer { reason, .. }) => {
-                assert!(reason.contains("untrusted keys"), "{reason}");
-                refused += 1;
-            }
-            _ => panic!("neither up nor refused"),
-        }
+        stranger.established().await;
     }
-    assert_eq!(refused, 4);
+    assert_eq!(refusal(&listening, 4).await.to_string(), "refused: too many links of untrusted keys");
     a.dial(&listening);
     assert_eq!(a.established().await.peer, b.fingerprint);
-    while b.established().await.peer != a.fingerprint {}
+    while !matches!(b.event().await, crate::net::link::LinkEvent::Up(up) if up.peer == a.fingerprint) {}
 }
 
 #[actix_rt::test]
