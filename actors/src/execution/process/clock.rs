@@ -1,22 +1,29 @@
 //! The clock of a worker's tests. While a run is paused, the clock is paused and the worker's process is stopped.
 
 use std::io;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, getpgid, kill_process, kill_process_group, waitid,
 };
-use signal_hook::consts::{SIGTTIN, SIGTTOU};
+use signal_hook::consts::{SIGTSTP, SIGTTIN, SIGTTOU};
 use signal_hook::low_level::signal_name;
+
+use crate::execution::procfs;
 
 /// How old a process is at the first look whether it is stopped, and the time between two looks.
 const EVERY: Duration = Duration::from_millis(200);
 
 /// A clock that one worker reads and another thread can stop, together with the worker's process.
 #[derive(Default)]
-pub(super) struct ProcessClock(Mutex<ClockState>);
+pub(super) struct ProcessClock {
+    state: Mutex<ClockState>,
+    /// The directory in /proc of the worker's thread.
+    thread: OnceLock<Option<PathBuf>>,
+}
 
 #[derive(Default)]
 struct ClockState {
@@ -41,6 +48,7 @@ impl ProcessClock {
 
     /// Starts a process, and returns the time just before.
     pub(super) fn start(&self, command: &mut Command) -> io::Result<(Child, Instant)> {
+        self.thread.get_or_init(|| Path::new("/proc/thread-self").canonicalize().ok());
         let mut state = self.state();
         let begun = state.now();
         let child = command.spawn()?;
@@ -55,7 +63,14 @@ impl ProcessClock {
 
     /// Stops the process and the clock until the returned value is dropped.
     pub(super) fn pause(&self) -> PausedProcess<'_> {
-        let state = self.state();
+        let state = loop {
+            match self.state.try_lock() {
+                Ok(state) => break state,
+                Err(TryLockError::Poisoned(error)) => break error.into_inner(),
+                Err(TryLockError::WouldBlock) => self.resume_starting(),
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        };
         // A process that something else has stopped is not ours to resume.
         let stopped = state.leader.filter(|&leader| stopped_by(leader).is_none());
         if let Some(leader) = stopped {
@@ -64,8 +79,19 @@ impl ProcessClock {
         PausedProcess { state, stopped, since: Instant::now() }
     }
 
+    /// Resumes a child that Ctrl-Z reached before it had a process group of its own. It is stopped before its exec, for
+    /// which [`start`](Self::start) waits.
+    fn resume_starting(&self) {
+        let Some(Some(thread)) = self.thread.get() else { return };
+        for child in procfs::children(thread) {
+            if stopped_by(child) == Some(SIGTSTP) {
+                let _ = kill_process(child, Signal::CONT);
+            }
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, ClockState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,6 +172,8 @@ pub(super) fn signal(leader: Pid, signal: Signal) {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::CommandExt;
+
     use super::*;
 
     /// A process that does nothing, and its clock.
@@ -190,6 +218,23 @@ mod tests {
         idle.signal(Signal::STOP, true);
         assert_eq!((look(), look()), (false, true));
         assert_eq!(suspension.reason().unwrap(), "it was stopped by SIGSTOP: nothing resumed it");
+    }
+
+    /// Regression: Ctrl-Z during the start of a test froze the runner, and the shell never got the terminal back.
+    #[test]
+    fn a_pause_does_not_wait_for_a_start_that_ctrl_z_has_stopped() {
+        let clock = ProcessClock::default();
+        let mut command = Command::new("/bin/sh");
+        let (mut child, _) = clock.start(command.args(["-c", "kill -TSTP $$"]).process_group(0)).unwrap();
+        // As in `start`, the lock is held until the child goes on.
+        let starting = clock.state();
+        std::thread::scope(|scope| {
+            scope.spawn(|| drop(clock.pause()));
+            let exit = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(Pid::from_child(&child)), exit).unwrap();
+            drop(starting);
+        });
+        assert!(child.wait().unwrap().success());
     }
 
     #[test]
