@@ -30,7 +30,7 @@ use super::referrals::{Referral, Referrals};
 use crate::execution::executor::LeaseResult;
 
 /// How many times a local pool's queue the job host gets, if the credit allows: short tests cross its pipes in batches.
-const POOL_QUEUES: usize = 5;
+pub(super) const POOL_QUEUES: usize = 5;
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.

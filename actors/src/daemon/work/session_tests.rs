@@ -14,7 +14,7 @@ use proptest::prelude::*;
 
 use super::admission::tests::{case, key, packet, policy};
 use super::patience::Patience;
-use super::session::{Effect, Input, Session};
+use super::session::{Effect, Input, POOL_QUEUES, Session};
 use crate::execution::executor::{Judged, LeaseResult};
 
 const JOBS: u16 = 2;
@@ -563,7 +563,7 @@ proptest! {
             witness.see(&effects)?;
             let running = witness.pool.values().filter(|started| **started).count();
             prop_assert!(witness.over || usize::from(bench.core.running()) == running);
-            prop_assert!(witness.over || witness.pool.len() <= CREDIT as usize);
+            prop_assert!(witness.over || witness.pool.len() <= POOL_QUEUES * CREDIT as usize);
             prop_assert_eq!(bench.core.is_over(), witness.over);
         }
         if !witness.over {
