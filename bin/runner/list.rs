@@ -1,6 +1,8 @@
 //! `--list` and `--cat`: print the tests without running them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
+use std::fmt::Write as _;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
@@ -20,7 +22,7 @@ struct ListedTest<'a> {
     suite: &'a str,
     name: &'a str,
     variant: Option<&'a str>,
-    argv: Vec<String>,
+    argv: Vec<Cow<'a, str>>,
     env: &'a BTreeMap<String, String>,
     timeout: f64,
     expected: Vec<&'static str>,
@@ -123,23 +125,26 @@ pub fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io:
         };
         listed.skipped.is_none() && keys.contains(&history_key(&id))
     };
+    let mut line = String::new();
     for listed in tree.listing().filter(wanted) {
         match format {
-            ListFormat::Text => text(tree, &listed, &mut out)?,
+            ListFormat::Text => text(tree, &listed, &mut line, &mut out)?,
             ListFormat::Json => json(tree, &listed, &mut out)?,
         }
     }
     out.flush()
 }
 
-fn text(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
+/// Prints the name of a test. `line` is kept for its allocation.
+fn text(tree: &Products, listed: &Listed, line: &mut String, out: &mut impl Write) -> io::Result<()> {
     if listed.skipped.is_some() {
         return Ok(());
     }
-    match tree.name_of(listed.id) {
-        Some(name) => writeln!(out, "{}", for_stdout(&name.to_string())),
-        None => Ok(()),
-    }
+    let Some(name) = tree.name_of(listed.id) else { return Ok(()) };
+    line.clear();
+    write!(line, "{name}").map_err(io::Error::other)?;
+    out.write_all(for_stdout(line).as_bytes())?;
+    out.write_all(b"\n")
 }
 
 fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
@@ -186,7 +191,7 @@ fn line(case: &TestCase) -> ListedTest<'_> {
         name: &case.name.name,
         // A test that is skipped before it gets variants has none.
         variant: Some(case.name.variant.as_str()).filter(|variant| !variant.is_empty()),
-        argv: case.relative_argv(),
+        argv: case.relative_words().collect(),
         env: &case.env,
         timeout: case.timeout.as_secs_f64(),
         expected: case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect(),

@@ -1,5 +1,6 @@
 //! Test cases: everything a machine needs to run one test, independent of the suite it came from.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::num::NonZeroU32;
@@ -75,10 +76,13 @@ impl Arg {
 
     /// The argument with its path relative to the root: what listings show.
     pub fn relative(&self) -> String {
+        self.relative_text().into_owned()
+    }
+
+    fn relative_text(&self) -> Cow<'_, str> {
         match self {
-            Self::Text(text) => text.clone(),
-            Self::Path(path) => path.clone(),
-            Self::Embedded { before, path, after } => format!("{before}{path}{after}"),
+            Self::Text(text) | Self::Path(text) => text.into(),
+            Self::Embedded { before, path, after } => format!("{before}{path}{after}").into(),
             Self::Compiled => COMPILED.into(),
             Self::Harness => HARNESS.into(),
         }
@@ -228,10 +232,13 @@ impl TestCase {
 
     /// The command words with paths relative to the root, as listings show them.
     pub fn relative_argv(&self) -> Vec<String> {
-        let mut argv = self.prefix.clone();
-        argv.extend(self.program.relative_words());
-        argv.extend(self.args.iter().map(Arg::relative));
-        argv
+        self.relative_words().map(Cow::into_owned).collect()
+    }
+
+    /// As [`relative_argv`](Self::relative_argv), without copying the arguments.
+    pub fn relative_words(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let program = self.program.relative_words().into_iter().map(Cow::from);
+        self.prefix.iter().map(Cow::from).chain(program).chain(self.args.iter().map(Arg::relative_text))
     }
 }
 

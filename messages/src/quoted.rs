@@ -21,21 +21,17 @@ pub fn typed(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether a name has only letters, digits, `_`, `-`, `.` and `/`, and is no option or path. Almost all names do, and lists
-/// have many thousand of them.
+/// Whether a name has only letters, digits, `_`, `-`, `.` and `/`, is no option, and has no part that is empty or starts
+/// with a dot. That is true of almost all names, and lists have many thousand of them.
 pub(crate) fn is_plain(name: &str) -> bool {
-    // Whether the part between two slashes has anything but dots.
-    let mut is_name = false;
-    let mut fits = |byte| match byte {
-        b'/' => std::mem::take(&mut is_name),
-        b'.' => true,
-        b'_' | b'-' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' => {
-            is_name = true;
-            true
-        }
-        _ => false,
-    };
-    !name.starts_with('-') && name.bytes().all(&mut fits) && is_name
+    // Without branches, so that the compiler checks many bytes at once.
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() | matches!(byte, b'-'..=b'/') | (byte == b'_');
+    let bytes = name.as_bytes();
+    let [first, rest @ ..] = bytes else { return false };
+    let all_fit = std::iter::zip(bytes, rest).fold(fits(*first), |all, (&before, &byte)| {
+        all & fits(byte) & !((before == b'/') & matches!(byte, b'.' | b'/'))
+    });
+    all_fit && !matches!(first, b'-'..=b'/') && !name.ends_with('/')
 }
 
 /// Returns the name in quotes, on one line.

@@ -51,7 +51,8 @@ pub fn tokenize_python2(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
 }
 
 fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
-    let mut tokens: Vec<Spanned<'_>> = Vec::new();
+    // Enough for most files: growing would copy them all.
+    let mut tokens: Vec<Spanned<'_>> = Vec::with_capacity((text.len() / 6).min(1 << 16));
     let mut depth = 0_usize;
     let mut at = 0;
     while let Some(c) = text[at..].chars().next() {
