@@ -39,7 +39,7 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         // Without it, processes that leave their test's group live until the job ends.
         orphans: Orphans::adopt(&setup.run).ok(),
         run: setup.run,
-        launcher: Launcher::new(setup.root.into(), setup.env),
+        launcher: Launcher::new(setup.root.into(), setup.env).enter_root()?,
         builtin: setup.builtin,
         output_cap: setup.output_cap,
         memory: setup.memory,

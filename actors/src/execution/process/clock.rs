@@ -2,7 +2,6 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
@@ -47,12 +46,12 @@ impl ProcessClock {
     }
 
     /// Starts a process, and returns the time just before.
-    pub(super) fn start(&self, command: &mut Command) -> io::Result<(Child, Instant)> {
+    pub(super) fn start(&self, spawn: impl FnOnce() -> io::Result<Pid>) -> io::Result<(Pid, Instant)> {
         self.thread.get_or_init(|| Path::new("/proc/thread-self").canonicalize().ok());
         let mut state = self.state();
         let begun = state.now();
-        let child = command.spawn()?;
-        state.leader = Some(Pid::from_child(&child));
+        let child = spawn()?;
+        state.leader = Some(child);
         Ok((child, begun))
     }
 
@@ -173,21 +172,27 @@ pub(super) fn signal(leader: Pid, signal: Signal) {
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::CommandExt;
+    use std::process::Command;
 
     use super::*;
+    use crate::execution::process::spawn::reap;
+
+    fn start(clock: &ProcessClock, command: &mut Command) -> Pid {
+        clock.start(|| command.spawn().map(|child| Pid::from_child(&child))).unwrap().0
+    }
 
     /// A process that does nothing, and its clock.
-    struct Idle(Child, ProcessClock);
+    struct Idle(Pid, ProcessClock);
 
     impl Idle {
         fn start() -> Self {
             let clock = ProcessClock::default();
-            let (child, _) = clock.start(Command::new("/bin/sleep").arg("60")).unwrap();
+            let child = start(&clock, Command::new("/bin/sleep").arg("60"));
             Self(child, clock)
         }
 
         fn signal(&self, signal: Signal, stopped: bool) {
-            let pid = Pid::from_child(&self.0);
+            let pid = self.0;
             kill_process(pid, signal).unwrap();
             while stopped_by(pid).is_some() != stopped {
                 std::thread::yield_now();
@@ -197,8 +202,8 @@ mod tests {
 
     impl Drop for Idle {
         fn drop(&mut self) {
-            self.0.kill().unwrap();
-            self.0.wait().unwrap();
+            kill_process(self.0, Signal::KILL).unwrap();
+            reap(self.0).unwrap();
         }
     }
 
@@ -225,22 +230,22 @@ mod tests {
     fn a_pause_does_not_wait_for_a_start_that_ctrl_z_has_stopped() {
         let clock = ProcessClock::default();
         let mut command = Command::new("/bin/sh");
-        let (mut child, _) = clock.start(command.args(["-c", "kill -TSTP $$"]).process_group(0)).unwrap();
+        let child = start(&clock, command.args(["-c", "kill -TSTP $$"]).process_group(0));
         // As in `start`, the lock is held until the child goes on.
         let starting = clock.state();
         std::thread::scope(|scope| {
             scope.spawn(|| drop(clock.pause()));
             let exit = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-            waitid(WaitId::Pid(Pid::from_child(&child)), exit).unwrap();
+            waitid(WaitId::Pid(child), exit).unwrap();
             drop(starting);
         });
-        assert!(child.wait().unwrap().success());
+        assert!(reap(child).unwrap().success());
     }
 
     #[test]
     fn a_pause_stops_the_clock_and_resumes_only_what_it_has_stopped() {
         let idle = Idle::start();
-        let pid = Pid::from_child(&idle.0);
+        let pid = idle.0;
         for was_stopped in [false, true] {
             let (begun, before) = (Instant::now(), idle.1.now());
             let paused = idle.1.pause();

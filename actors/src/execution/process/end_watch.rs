@@ -2,12 +2,13 @@
 
 use std::io;
 use std::os::fd::BorrowedFd;
-use std::process::Child;
+
+use rustix::process::Pid;
 
 /// A watch for the end of a leader: a descriptor that becomes readable.
 pub(super) trait EndWatch: Send {
     /// Begins to watch a child that has not been waited for; one child at a time.
-    fn arm(&mut self, child: &Child) -> io::Result<()>;
+    fn arm(&mut self, child: Pid) -> io::Result<()>;
 
     /// Returns the descriptor. It is readable once the armed child has ended, and the child is still a zombie then.
     fn descriptor(&self) -> io::Result<BorrowedFd<'_>>;

@@ -71,6 +71,8 @@ pub struct Launcher {
     root: PathBuf,
     env: Vec<(OsString, OsString)>,
     path: Option<OsString>,
+    /// Whether `root` is the working directory of this process.
+    entered: bool,
 }
 
 impl Launcher {
@@ -80,7 +82,24 @@ impl Launcher {
         // A runner that is itself a test has a marker, which must not be passed on.
         env.retain(|(name, _)| name != marker::VARIABLE);
         let path = env.iter().find(|(name, _)| name == "PATH").map(|(_, value)| value.clone());
-        Self { root, env, path }
+        Self { root, env, path, entered: false }
+    }
+
+    /// Makes the root the working directory of this process, which must not change it again. Commands then start faster,
+    /// and inherit no ignored signal.
+    ///
+    /// # Errors
+    /// The root cannot be entered.
+    pub fn enter_root(self) -> io::Result<Self> {
+        std::env::set_current_dir(&self.root)?;
+        Ok(Self { entered: true, ..self })
+    }
+
+    /// Returns the first word of a command if it can be started [in place](super::spawn::in_place). A `Command` hides
+    /// a NUL in its words until std starts it.
+    pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
+        let in_place = self.entered && !launch.argv.iter().any(|word| word.as_encoded_bytes().contains(&0));
+        launch.argv.first().filter(|_| in_place).map(OsString::as_os_str)
     }
 
     /// Returns the directory that commands run in.

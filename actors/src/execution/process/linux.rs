@@ -3,7 +3,6 @@
 use std::fs;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::process::Child;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -23,8 +22,8 @@ impl Pidfd {
 }
 
 impl EndWatch for Pidfd {
-    fn arm(&mut self, child: &Child) -> io::Result<()> {
-        self.0 = Some(pidfd_open(Pid::from_child(child), PidfdFlags::empty())?);
+    fn arm(&mut self, child: Pid) -> io::Result<()> {
+        self.0 = Some(pidfd_open(child, PidfdFlags::empty())?);
         Ok(())
     }
 

@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `worker` | the loop: poll, capture, deadline, stop |
 //! | `launch` | the command: program look-up, environment, errors |
+//! | `spawn` | the cheaper start of a process in a job host |
 //! | `capture` | one stream: what is kept of it, and who reads a longer one |
 //! | `live_output` | what a process prints, while it runs |
 //! | `stop_signal` | stops the process of a worker from another thread |
@@ -29,6 +30,7 @@ mod linux;
 mod live_output;
 mod memory;
 mod portable;
+mod spawn;
 mod stop_signal;
 #[cfg(test)]
 mod tests;

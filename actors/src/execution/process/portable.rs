@@ -3,7 +3,6 @@
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::process::Child;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 
@@ -46,10 +45,8 @@ fn wait_for(awaited: &Receiver<Pid>, mut notify: PipeWriter) {
 }
 
 impl EndWatch for WaitThread {
-    fn arm(&mut self, child: &Child) -> io::Result<()> {
-        self.children
-            .send(Pid::from_child(child))
-            .map_err(|_| io::Error::other("the thread that waits for processes is gone"))
+    fn arm(&mut self, child: Pid) -> io::Result<()> {
+        self.children.send(child).map_err(|_| io::Error::other("the thread that waits for processes is gone"))
     }
 
     fn descriptor(&self) -> io::Result<BorrowedFd<'_>> {

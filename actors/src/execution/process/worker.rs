@@ -1,17 +1,18 @@
 //! The loop that supervises one process.
 
+use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, PipeReader};
+use std::io::{self, PipeReader, PipeWriter};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{Captured, Exit, LeftBehind, Memory, Output};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 
 use super::capture::{LongReader, PipeRead, Stream};
 use super::clock::{self, ProcessClock, Suspension};
@@ -20,6 +21,7 @@ use super::launch::{Launch, Launcher, ProcessError};
 use super::live_output::PrintedTo;
 use super::memory::Meter;
 use super::portable::WaitThread;
+use super::spawn;
 use super::stop_signal::{StopSignal, StopStage};
 
 /// The time from SIGTERM to SIGKILL when a process is stopped.
@@ -76,7 +78,7 @@ pub struct Worker {
     null: File,
     buffer: Box<[u8]>,
     /// Processes that were killed and did not end within `PATIENCE`.
-    lingering: Vec<Child>,
+    lingering: Vec<Pid>,
 }
 
 impl Worker {
@@ -117,9 +119,10 @@ impl Worker {
         long: [LongReader<'_>; 2],
         stop_signal: &StopSignal,
     ) -> Result<Ended, ProcessError> {
-        self.lingering.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
-        let mut command = launcher.command(launch)?;
+        self.lingering.retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
+        let command = launcher.command(launch)?;
         let program = Path::new(command.get_program()).to_owned();
+        let mut command = Starter { command, in_place: launcher.name_in_place(launch), write_ends: None };
         let unusable = |source| ProcessError::Follow { program: program.clone(), source };
         let mut watch = match self.watch.take() {
             Some(watch) => watch,
@@ -138,7 +141,7 @@ impl Worker {
                 Ok(never_started())
             }
             Ok(Supervised::LeftAlone(ended, child)) => {
-                log::warn!("process {} of {} does not die: left to itself", child.id(), program.display());
+                log::warn!("process {child} of {} does not die: left to itself", program.display());
                 self.lingering.push(child);
                 Ok(ended)
             }
@@ -152,7 +155,7 @@ impl Worker {
 
     fn supervise(
         &mut self,
-        command: &mut Command,
+        command: &mut Starter<'_>,
         watch: &mut dyn EndWatch,
         limits: Limits,
         [long_out, long_err]: [LongReader<'_>; 2],
@@ -164,9 +167,9 @@ impl Worker {
         };
         let clock = &stop_signal.clock;
         let mut leader = Leader { child: Some(child), clock };
-        watch.arm(leader.child()?).map_err(RunFault::Follow)?;
+        watch.arm(child).map_err(RunFault::Follow)?;
 
-        let mut meter = Meter::new(Pid::from_child(leader.child()?), begun, self.measures);
+        let mut meter = Meter::new(child, begun, self.measures);
         let mut suspension = Suspension::new(begun);
         let mut streams = [
             Stream::new(out, limits.cap, long_out).live(&stop_signal.output, PrintedTo::Stdout),
@@ -218,7 +221,7 @@ impl Worker {
             // The grace period is for the whole group, not the leader alone: a wrapper may end before the engine below
             // it has printed everything. With our copies of the write ends closed, the pipes end with the last process
             // of the group.
-            command.stdout(Stdio::null()).stderr(Stdio::null());
+            command.close_write_ends();
             stopped |= read_until(until, stop_signal, &mut streams, &mut self.buffer);
         }
         let left_behind = if ended && !timed_out && !stopped { left_behind() } else { Vec::new() };
@@ -249,26 +252,65 @@ impl Worker {
     }
 
     /// Starts the process with pipes for its output; `None` if the run was stopped before that was possible.
-    fn start(&self, command: &mut Command, stop_signal: &StopSignal) -> Result<Option<Spawned>, RunFault> {
-        let pipes = patiently(stop_signal, || Ok((io::pipe()?, io::pipe()?, self.null.try_clone()?)));
-        let Some(((out, out_end), (err, err_end), null)) = pipes.map_err(RunFault::Spawn)? else {
-            return Ok(None);
-        };
-        // The command keeps our copies of the write ends open until it is dropped. So the pipes never end while the
-        // leader lives, and a silent process that ends soon causes only one wake-up, by its exit.
-        command.stdin(null).stdout(out_end).stderr(err_end);
+    fn start(
+        &self,
+        command: &mut Starter<'_>,
+        stop_signal: &StopSignal,
+    ) -> Result<Option<Spawned>, RunFault> {
+        let pipes = patiently(stop_signal, || command.open_pipes(&self.null));
+        let Some([out, err]) = pipes.map_err(RunFault::Spawn)? else { return Ok(None) };
         let spawned = patiently(stop_signal, || {
             let started = SystemTime::now();
-            stop_signal.clock.start(command).map(|(child, begun)| (child, begun, started))
+            stop_signal
+                .clock
+                .start(|| command.spawn(&self.null))
+                .map(|(child, begun)| (child, begun, started))
         });
         let spawned = spawned.map_err(RunFault::Spawn)?;
         Ok(spawned.map(|(child, begun, started)| Spawned { child, out, err, begun, started }))
     }
 }
 
+/// A command, with our copies of the write ends of its pipes. While these are open the pipes never end, so a silent
+/// process that ends soon causes only one wake-up, by its exit.
+struct Starter<'a> {
+    command: Command,
+    /// The command's first word, if it is started by [`spawn::in_place`].
+    in_place: Option<&'a OsStr>,
+    /// Only then; otherwise the command has them.
+    write_ends: Option<[PipeWriter; 2]>,
+}
+
+impl Starter<'_> {
+    /// Creates the pipes for standard output and standard error.
+    fn open_pipes(&mut self, null: &File) -> io::Result<[PipeReader; 2]> {
+        let ((out, out_end), (err, err_end)) = (io::pipe()?, io::pipe()?);
+        if self.in_place.is_some() {
+            self.write_ends = Some([out_end, err_end]);
+        } else {
+            self.command.stdin(null.try_clone()?).stdout(out_end).stderr(err_end);
+        }
+        Ok([out, err])
+    }
+
+    fn spawn(&mut self, null: &File) -> io::Result<Pid> {
+        match self.in_place.zip(self.write_ends.as_ref()) {
+            Some((name, [out, err])) => {
+                spawn::in_place(&self.command, name, [null.as_fd(), out.as_fd(), err.as_fd()])
+            }
+            None => self.command.spawn().map(|child| Pid::from_child(&child)),
+        }
+    }
+
+    fn close_write_ends(&mut self) {
+        self.write_ends = None;
+        self.command.stdout(Stdio::null()).stderr(Stdio::null());
+    }
+}
+
 /// A process that was just started.
 struct Spawned {
-    child: Child,
+    child: Pid,
     out: PipeReader,
     err: PipeReader,
     /// The time just before its start, by the worker's clock ...
@@ -281,7 +323,7 @@ struct Spawned {
 enum Supervised {
     Ended(Ended),
     /// The process survived SIGKILL for longer than `PATIENCE`.
-    LeftAlone(Ended, Child),
+    LeftAlone(Ended, Pid),
     /// The run was stopped before the process could be started.
     Stopped,
 }
@@ -338,45 +380,33 @@ impl Phase {
 
 /// A child that has not been reaped. Even after an error, its group is killed and it is reaped.
 struct Leader<'a> {
-    child: Option<Child>,
+    child: Option<Pid>,
     clock: &'a ProcessClock,
 }
 
 impl Leader<'_> {
-    fn child(&self) -> Result<&Child, RunFault> {
-        self.child
-            .as_ref()
-            .ok_or_else(|| RunFault::Follow(io::Error::other("the process was reaped already")))
-    }
-
-    fn pid(&self) -> Option<Pid> {
-        self.child.as_ref().map(Pid::from_child)
-    }
-
     /// Signals the group, and the leader wherever it is.
     fn signal(&self, signal: Signal) {
-        if let Some(pid) = self.pid() {
+        if let Some(pid) = self.child {
             clock::signal(pid, signal);
         }
     }
 
     /// Kills what is left of the group. An error means that nothing is left, or that this process may not kill it.
     fn kill_group(&self) {
-        if let Some(pid) = self.pid() {
+        if let Some(pid) = self.child {
             let _ = kill_process_group(pid, Signal::KILL);
         }
     }
 
     /// Takes the child, if it has not been reaped: from now on nothing here signals it.
-    fn take(&mut self) -> Option<Child> {
+    fn take(&mut self) -> Option<Pid> {
         self.clock.forget();
         self.child.take()
     }
 
     fn reap(&mut self) -> io::Result<ExitStatus> {
-        let child = self.take();
-        child
-            .map_or_else(|| Err(io::Error::other("the process was reaped already")), |mut child| child.wait())
+        self.take().map_or_else(|| Err(io::Error::other("the process was reaped already")), spawn::reap)
     }
 }
 
