@@ -21,7 +21,7 @@ mod unrun;
 
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{CaseId, EventKind, Place, StopReason, Times};
+use flotilla_messages::{CaseId, EventKind, StopReason, Times};
 
 use super::confirmations::Confirmations;
 use super::effect::{Effect, Input};
@@ -37,6 +37,7 @@ use super::policy::{ConfirmFailures, FailureLimit, History, NoHistory, Reruns};
 use super::refusals::Refusals;
 use super::reruns::RerunQueue;
 use super::strikes::Strikes;
+use super::sweeps::Sweeps;
 use super::table::{Index, Table};
 use super::unrun_verdicts::UnrunVerdicts;
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
@@ -48,6 +49,7 @@ pub struct Core {
     table: Table,
     all_found: bool,
     executors: Executors,
+    sweeps: Sweeps,
     leases: Leases,
     confirmations: Confirmations,
     reruns: RerunQueue,
@@ -78,6 +80,7 @@ impl Core {
             table: Table::default(),
             all_found: false,
             executors: Executors::default(),
+            sweeps: Sweeps::default(),
             leases: Leases::default(),
             confirmations: Confirmations::new(confirm_failures),
             reruns: RerunQueue::default(),
@@ -127,16 +130,22 @@ impl Core {
             input,
             Input::Tick | Input::Executor(ExecutorEvent { kind: ExecutorEventKind::Suspected, .. })
         );
+        let (about, weight) = match &input {
+            Input::Executor(ExecutorEvent { executor, .. }) | Input::Joined { executor, .. } => {
+                (Some(*executor), 1)
+            }
+            Input::Found(entries) => (None, entries.len()),
+            Input::Tick | Input::AllFound => (None, usize::MAX),
+            Input::Rated { .. } | Input::CaseRead(_) | Input::Stop { .. } => (None, 1),
+        };
         self.apply(now, input, effects);
         self.stop_at_limit(now, effects);
         if !self.ending.has_begun() {
-            let last_sent = self.leases.last();
-            self.assign(now);
-            self.relieve(now, last_sent, look_for_late);
-            if look_for_late {
-                self.give_up_holders(now, effects);
+            if self.sweeps.is_due(weight, self.executors.len()) {
+                self.sweep(now, look_for_late, effects);
+            } else if let Some(executor) = about {
+                self.assign_to(now, executor);
             }
-            self.give_up_refused(effects);
             self.notice_stuck(now, effects);
         }
         self.flush(effects);
@@ -171,6 +180,17 @@ impl Core {
     /// 1000. Leaves out peers that have run too little; empty if this machine has run too little.
     pub fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
         self.executors.rates(now)
+    }
+
+    /// Makes the decisions that concern all executors.
+    fn sweep(&mut self, now: Instant, look_for_late: bool, effects: &mut Vec<Effect>) {
+        let last_sent = self.leases.last();
+        self.assign(now);
+        self.relieve(now, last_sent, look_for_late);
+        if look_for_late {
+            self.give_up_holders(now, effects);
+        }
+        self.give_up_refused(effects);
     }
 
     fn apply(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
@@ -310,15 +330,12 @@ impl Core {
     fn times(&self, now: Instant, leased: &Leased, ending: &LeaseResult) -> Times {
         let since = |then: Instant, now: Instant| now.saturating_duration_since(then);
         let LeaseResult::Judged(judged) = ending else { return Times::default() };
-        match self.executors.place(leased.executor) {
-            Place::Local => {
-                let queued = leased.started.map_or(Duration::ZERO, |started| since(leased.since, started));
-                Times { queued, transfer: Duration::ZERO }
-            }
-            Place::Peer(_) => {
-                let queued = leased.queued.unwrap_or_default();
-                Times::remote(since(leased.since, now), queued, judged.run.output.duration)
-            }
+        if self.executors.is_local(leased.executor) {
+            let queued = leased.started.map_or(Duration::ZERO, |started| since(leased.since, started));
+            Times { queued, transfer: Duration::ZERO }
+        } else {
+            let queued = leased.queued.unwrap_or_default();
+            Times::remote(since(leased.since, now), queued, judged.run.output.duration)
         }
     }
 
@@ -436,10 +453,8 @@ impl Core {
         let ended = if self.ending.has_begun() {
             // This machine's tests end soon; peers get a little time to report what they had finished.
             let patient = !self.ending.is_patience_over(now);
-            let waited_for = |leased: &Leased| {
-                self.executors.place(leased.executor) == Place::Local || (leased.live && patient)
-            };
-            self.unrun.is_empty() && !self.leases.iter().any(|(_, leased)| waited_for(leased))
+            let runs_here = self.executors.local().any(|executor| executor.leased > 0);
+            self.unrun.is_empty() && !runs_here && (self.leases.live() == 0 || !patient)
         } else {
             self.is_complete()
         };

@@ -349,6 +349,15 @@ fn equal_peers_end_together() {
 }
 
 #[test]
+fn many_peers_end_together_although_few_inputs_are_followed_by_a_sweep() {
+    let mut machines = peers(40, 4);
+    machines[3].factor = 4.0;
+    let mut world = World::new(machines, tenth);
+    world.at(Duration::from_secs(3), Event::Fault(5, Fault::Killed));
+    check("40 peers, one slow and one killed", world.run(10_000), (1000.0 - 12.0) / 153.0, 1.08);
+}
+
+#[test]
 fn a_slow_peer_does_not_hold_up_the_end() {
     for factor in [4.0, 40.0] {
         let mut machines = peers(8, 4);

@@ -1,6 +1,6 @@
 //! The executors of a run, and the peers that get no more tests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use flotilla_messages::Place;
@@ -11,31 +11,51 @@ use crate::execution::executor::ExecutorId;
 /// All executors that have joined and are not lost.
 #[derive(Default)]
 pub(super) struct Executors {
-    joined: BTreeMap<ExecutorId, Executor>,
+    /// Each executor at its number. Numbers are given out in order, one for each dial.
+    by_number: Vec<Option<Box<Executor>>>,
+    joined: BTreeSet<ExecutorId>,
+    /// The executors that this machine has or had.
+    local: Vec<ExecutorId>,
     quarantined: BTreeSet<String>,
 }
 
 impl Executors {
     /// Adds an executor, unless it has already joined.
     pub(super) fn join(&mut self, id: ExecutorId, executor: Executor) {
-        self.joined.entry(id).or_insert(executor);
+        if self.joined.insert(id) {
+            self.local.extend(executor.is_local().then_some(id));
+            let at = id.0 as usize;
+            self.by_number.resize_with(self.by_number.len().max(at + 1), || None);
+            self.by_number[at] = Some(Box::new(executor));
+        }
     }
 
     pub(super) fn remove(&mut self, id: ExecutorId) -> Option<Executor> {
-        self.joined.remove(&id)
+        self.joined.remove(&id);
+        Some(*self.by_number.get_mut(id.0 as usize)?.take()?)
     }
 
     pub(super) fn get(&self, id: ExecutorId) -> Option<&Executor> {
-        self.joined.get(&id)
+        self.by_number.get(id.0 as usize)?.as_deref()
     }
 
     pub(super) fn get_mut(&mut self, id: ExecutorId) -> Option<&mut Executor> {
-        self.joined.get_mut(&id)
+        self.by_number.get_mut(id.0 as usize)?.as_deref_mut()
     }
 
     /// Returns all executors in the order of their numbers.
     pub(super) fn iter(&self) -> impl Iterator<Item = (ExecutorId, &Executor)> {
-        self.joined.iter().map(|(&id, executor)| (id, executor))
+        self.joined.iter().filter_map(|&id| Some((id, self.get(id)?)))
+    }
+
+    /// Returns the executors of this machine.
+    pub(super) fn local(&self) -> impl Iterator<Item = &Executor> {
+        self.local.iter().filter_map(|&id| self.get(id))
+    }
+
+    /// Whether this is an executor of this machine.
+    pub(super) fn is_local(&self, id: ExecutorId) -> bool {
+        self.local.contains(&id)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -53,7 +73,7 @@ impl Executors {
 
     /// Whether this machine runs tests: it has an executor with credit.
     pub(super) fn has_local(&self) -> bool {
-        self.joined.values().any(|executor| executor.is_local() && executor.credit > 0)
+        self.local().any(|executor| executor.credit > 0)
     }
 
     /// Returns the executors of a peer: more than one if it left and joined again before its loss was noticed.
@@ -63,7 +83,7 @@ impl Executors {
 
     /// Sets for all executors of a peer whether its results are in doubt.
     pub(super) fn set_in_doubt(&mut self, peer: &str, in_doubt: bool) {
-        for executor in self.joined.values_mut().filter(|executor| executor.is_peer(peer)) {
+        for executor in self.by_number.iter_mut().flatten().filter(|executor| executor.is_peer(peer)) {
             executor.in_doubt = in_doubt;
         }
     }
@@ -81,7 +101,7 @@ impl Executors {
     /// Returns how fast peers are: the number of tests that each finishes while one job slot of this machine finishes
     /// 1000. Leaves out peers that have run too little; empty if this machine has run too little to compare with.
     pub(super) fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
-        let here = self.joined.values().find(|executor| executor.is_local());
+        let here = self.local().next();
         let Some(slot) = here.and_then(|here| Some(here.measured(now)? / here.slots() as f64)) else {
             return Vec::new();
         };

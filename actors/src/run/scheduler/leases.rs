@@ -1,6 +1,6 @@
 //! Leases: which executor has which test, and how many attempts a test has had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::TestGroup;
@@ -39,6 +39,8 @@ pub(super) struct Dropped {
 #[derive(Default)]
 pub(super) struct Leases {
     out: BTreeMap<LeaseId, Leased>,
+    /// The keys of `out`, oldest first, at the number of their executor.
+    by_executor: Vec<VecDeque<LeaseId>>,
     /// How many of `out` are live.
     live: usize,
     copies: BTreeMap<Index, Vec<LeaseId>>,
@@ -74,6 +76,9 @@ impl Leases {
         };
         self.groups.extend(group.map(|group| (group, lease)));
         self.out.insert(lease, leased);
+        let at = executor.0 as usize;
+        self.by_executor.resize_with(self.by_executor.len().max(at + 1), VecDeque::new);
+        self.by_executor[at].push_back(lease);
         (lease, attempt)
     }
 
@@ -116,7 +121,8 @@ impl Leases {
     /// Takes out a lease that its executor has answered. The flag is true if the lease was live and its test has no
     /// other live lease.
     pub(super) fn answered(&mut self, executor: ExecutorId, lease: LeaseId) -> Option<(Leased, bool)> {
-        self.of_mut(executor, lease)?;
+        let own = self.by_executor.get_mut(executor.0 as usize)?;
+        own.remove(own.binary_search(&lease).ok()?);
         let leased = self.out.remove(&lease)?;
         if let Some(group) = leased.group {
             self.groups.remove(&group);
@@ -166,6 +172,7 @@ impl Leases {
     pub(super) fn other_copies(&self, index: Index) -> Vec<LeaseId> {
         self.copies.get(&index).cloned().unwrap_or_default()
     }
+
     /// Returns another executor than this one on which the test runs, if it has copies.
     pub(super) fn runs_elsewhere(&self, index: Index, than: ExecutorId) -> Option<ExecutorId> {
         let mut copies = self.copies.get(&index)?.iter().filter_map(|lease| self.out.get(lease));
@@ -189,11 +196,6 @@ impl Leases {
         LeaseId(self.last)
     }
 
-    /// Returns all leases, oldest first.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (LeaseId, &Leased)> {
-        self.out.iter().map(|(&lease, leased)| (lease, leased))
-    }
-
     /// Returns the live leases up to this one, oldest first.
     pub(super) fn live_until(&self, last: LeaseId) -> impl Iterator<Item = (LeaseId, &Leased)> {
         self.out.range(..=last).map(|(&lease, leased)| (lease, leased)).filter(|(_, leased)| leased.live)
@@ -201,7 +203,8 @@ impl Leases {
 
     /// Returns the leases of an executor, oldest first.
     pub(super) fn of(&self, executor: ExecutorId) -> impl Iterator<Item = (LeaseId, &Leased)> {
-        self.iter().filter(move |(_, leased)| leased.executor == executor)
+        let own = self.by_executor.get(executor.0 as usize).into_iter().flatten();
+        own.filter_map(|&lease| Some((lease, self.out.get(&lease)?)))
     }
 
     /// Counts an attempt: the test's next lease has a higher number.

@@ -19,6 +19,7 @@
 //! | `constraint` | what keeps a test from running beside others |
 //! | `leases` | which executor has which test, and how many attempts a test has had |
 //! | `executors`, `executor` | the executors, and the load and measured speed of each |
+//! | `sweeps` | when all executors are looked at, which keeps the cost per lease flat |
 //! | `confirmations` | results that are being confirmed, and how reliable they show each peer to be |
 //! | `reruns` | the tests that run again |
 //! | `refusals` | which executors were unable to run which tests |
@@ -56,6 +57,7 @@ mod reruns;
 #[cfg(test)]
 mod simulation;
 mod strikes;
+mod sweeps;
 mod table;
 mod unrun_verdicts;
 

@@ -14,6 +14,7 @@ use proptest::prelude::*;
 use super::core::Core;
 use super::effect::{CaseRead, Effect, Input};
 use super::policy::{ConfirmFailures, FailureLimit, NoHistory, Reruns};
+use super::sweeps::FEW;
 use crate::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseId, LeaseResult,
 };
@@ -375,6 +376,10 @@ impl World {
         self.step(Step::AllFound);
         while let Some(&of) = self.leased().first() {
             self.answer(of, if self.stopping { How::Withdrawn } else { How::Pass });
+            // With many executors, a test that is for one of them alone waits for the next sweep.
+            if self.executors.len() > FEW {
+                self.step(Step::Wait { millis: 0 });
+            }
         }
         while !self.unread.is_empty() {
             self.read_case();
@@ -455,6 +460,19 @@ proptest! {
         if alone { world.finish_alone() } else { world.finish() }
         prop_assert_eq!(world.over, Some(0));
         prop_assert_eq!(world.results.len() as u64, world.known);
+    }
+
+    #[test]
+    fn every_test_gets_exactly_one_result_among_many_executors(
+        steps in steps(), confirm in confirm(), reruns in reruns(), credits in prop::collection::vec(0..2_usize, 24),
+    ) {
+        let mut world = World::new(confirm, reruns, FailureLimit::default());
+        credits.into_iter().for_each(|credit| world.join(credit, 1, false));
+        for step in steps {
+            world.step(step);
+        }
+        world.finish_alone();
+        prop_assert_eq!((world.over, world.results.len() as u64), (Some(0), world.known));
     }
 
     #[test]

@@ -32,6 +32,8 @@ pub(super) struct Table {
     filled: u64,
     /// The number of tests in all queues.
     waiting: usize,
+    /// The number of tests that have their verdict.
+    done: usize,
     /// True if tests start in the order in which they were found.
     in_order: bool,
 }
@@ -47,6 +49,7 @@ impl Default for Table {
             plain: [const { VecDeque::new() }; Length::COUNT],
             filled: 0,
             waiting: 0,
+            done: 0,
             in_order: false,
         }
     }
@@ -165,6 +168,7 @@ impl Table {
     /// Records that the test has its verdict.
     pub(super) fn set_done(&mut self, index: Index) {
         if let Some(flags) = self.flags.get_mut(index as usize) {
+            self.done += usize::from(*flags & DONE == 0);
             *flags |= DONE;
         }
     }
@@ -176,6 +180,9 @@ impl Table {
 
     /// Returns the tests that have no verdict, in the order in which they were found.
     pub(super) fn without_verdict(&self) -> Vec<CaseId> {
+        if self.done == self.ids.len() {
+            return Vec::new();
+        }
         let undone = self.ids.iter().zip(&self.flags).filter(|(_, flags)| **flags & DONE == 0);
         undone.map(|(id, _)| CaseId(*id)).collect()
     }

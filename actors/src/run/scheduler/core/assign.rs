@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use flotilla_messages::{Place, Why};
+use flotilla_messages::Why;
 
 use super::Core;
 use crate::execution::executor::{ExecutorId, Lease, LeaseId};
@@ -10,66 +10,92 @@ use crate::run::scheduler::constraint::Constraint;
 use crate::run::scheduler::executor::Executor;
 use crate::run::scheduler::table::Index;
 
+/// Whether there are enough tests to fill every queue.
+#[derive(Clone, Copy)]
+enum Supply {
+    Plenty,
+    /// This many tests have no result, and all executors together finish this many a second.
+    Short {
+        left: f64,
+        total_rate: f64,
+    },
+}
+
+/// The number of leases that an executor may have. The one with the highest rate is served first.
+struct Offer {
+    id: ExecutorId,
+    rate: f64,
+    limit: usize,
+}
+
 impl Core {
     /// Leases waiting tests to all executors. While there are plenty, each executor gets as many as its credit allows.
     /// Towards the end it gets its share, by its rate, of all tests that are left, so that all executors finish at the
     /// same time.
     pub(super) fn assign(&mut self, now: Instant) {
+        let Some(supply) = self.supply(now) else { return };
+        let offer = |(id, executor)| self.offer(now, supply, id, executor);
+        let mut offers: Vec<Offer> = self.executors.iter().filter_map(offer).collect();
+        offers.sort_by(|a, b| b.rate.total_cmp(&a.rate));
+        for Offer { id, limit, .. } in offers {
+            self.fill(now, id, limit);
+        }
+    }
+
+    /// Leases waiting tests to one executor, by the same rules.
+    pub(super) fn assign_to(&mut self, now: Instant, id: ExecutorId) {
+        if let Some(supply) = self.supply(now)
+            && let Some(executor) = self.executors.get(id)
+            && let Some(Offer { limit, .. }) = self.offer(now, supply, id, executor)
+        {
+            self.fill(now, id, limit);
+        }
+    }
+
+    /// Returns `None` if no test waits.
+    fn supply(&mut self, now: Instant) -> Option<Supply> {
         let waiting = self.table.ready(|group| self.leases.is_free(group)) + self.refusals.waiting();
         if waiting == 0 && !self.confirmations.any_to_lease() && self.reruns.waiting() == 0 {
-            return;
+            return None;
         }
-        let credit: usize = self.executors.iter().map(|(_, executor)| executor.credit).sum();
+        let all = || self.executors.iter().map(|(_, executor)| executor);
+        let credit = *self.sweeps.credit.get_or_insert_with(|| all().map(|executor| executor.credit).sum());
         let plenty = waiting >= 2 * credit || (!self.all_found && waiting >= credit);
         self.explanations.set_near_the_end(!plenty);
-        let limits = if plenty { self.credits() } else { self.shares(now, waiting + self.reruns.waiting()) };
-        for (executor, limit) in limits {
-            let limit = self.within_failure_limit(executor, limit);
-            self.fill(now, executor, limit);
+        if plenty {
+            return Some(Supply::Plenty);
         }
+        let rates = all().filter(|one| one.is_usable()).map(|one| one.rate(now, self.typical.seconds()));
+        let total_rate = *self.sweeps.rate.get_or_insert_with(|| rates.sum());
+        let left = (waiting + self.reruns.waiting() + self.leases.live()) as f64;
+        Some(Supply::Short { left, total_rate })
     }
 
-    /// Returns the limit of an executor, for this machine reduced to what [`FailureLimit::local_jobs`] demands.
-    ///
-    /// [`FailureLimit::local_jobs`]: crate::run::scheduler::FailureLimit::local_jobs
-    fn within_failure_limit(&self, executor: ExecutorId, limit: usize) -> usize {
-        match (self.executors.place(executor), self.failures.local_leases()) {
-            (Place::Local, Some(leases)) => limit.min(leases),
-            _ => limit,
-        }
-    }
-
-    /// Returns the credit of each executor that is ready for a batch: several leases at once are fewer messages.
-    fn credits(&self) -> Vec<(ExecutorId, usize)> {
-        let wants = |(id, executor): (ExecutorId, &Executor)| {
-            let free = executor.credit.saturating_sub(executor.leased);
-            let is_low = executor.leased <= executor.slots();
-            let confirms = executor.is_local() && self.confirmations.any_to_lease();
-            // Others wait for such a test, so that it waits for no batch.
-            let may = |constraint: Constraint| executor.may_have(constraint, &self.leases);
-            let awaited = free > 0 && self.table.has_constrained(may);
-            (is_low || confirms || awaited || free >= executor.credit / 4).then_some((id, executor.credit))
+    /// Returns how many leases an executor may have; `None` if it gets no more for now.
+    fn offer(&self, now: Instant, supply: Supply, id: ExecutorId, executor: &Executor) -> Option<Offer> {
+        let (rate, limit) = match supply {
+            _ if !executor.has_credit() => return None,
+            Supply::Plenty => self.wants_batch(executor).then_some((0.0, executor.credit))?,
+            Supply::Short { left, total_rate } => {
+                let rate = executor.rate(now, self.typical.seconds());
+                // The total may be from before this executor was usable.
+                let share = (left * rate / total_rate.max(rate)).ceil() as usize;
+                // Withdrawn leases take up credit, but no time.
+                (rate, (share.max(executor.slots()) + executor.withdrawn).min(executor.credit))
+            }
         };
-        self.executors.iter().filter_map(wants).collect()
+        let before_last_failure = self.failures.local_leases().filter(|_| executor.is_local());
+        Some(Offer { id, rate, limit: limit.min(before_last_failure.unwrap_or(limit)) })
     }
 
-    /// Returns each executor's share of the tests that are left: at least as many as it can run at once, at most its
-    /// credit. The fastest executor comes first.
-    fn shares(&self, now: Instant, waiting: usize) -> Vec<(ExecutorId, usize)> {
-        let left = (waiting + self.leases.live()) as f64;
-        let typical = self.typical.seconds();
-        let rate = |executor: &Executor| if executor.is_usable() { executor.rate(now, typical) } else { 0.0 };
-        let mut rates: Vec<(f64, ExecutorId, &Executor)> =
-            self.executors.iter().map(|(id, executor)| (rate(executor), id, executor)).collect();
-        let all: f64 = rates.iter().map(|(rate, ..)| rate).sum();
-        rates.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
-        let share = |(rate, id, executor): (f64, ExecutorId, &Executor)| {
-            let share = (left * rate / all).ceil() as usize;
-            // Withdrawn leases take up credit, but no time.
-            let share = share.max(executor.slots()) + executor.withdrawn;
-            (id, share.min(executor.credit))
-        };
-        rates.into_iter().map(share).collect()
+    /// Whether an executor with credit is ready for a batch: several leases at once are fewer messages.
+    fn wants_batch(&self, executor: &Executor) -> bool {
+        let free = executor.credit.saturating_sub(executor.leased);
+        let is_low = executor.leased <= executor.slots();
+        let confirms = executor.is_local() && self.confirmations.any_to_lease();
+        // Others wait for such a test, so that it waits for no batch.
+        let may = |constraint: Constraint| executor.may_have(constraint, &self.leases);
+        is_low || confirms || free >= executor.credit / 4 || self.table.has_constrained(may)
     }
 
     fn fill(&mut self, now: Instant, id: ExecutorId, limit: usize) {
@@ -105,8 +131,8 @@ impl Core {
         let others_idle = || executors.iter().any(|(other, executor)| other != id && executor.is_idle());
         self.table.next(|constraint| {
             // No other executor could take over a test of a group that waits here.
-            let starts_soon = constraint.group.is_none() || executor.is_idle() || !others_idle();
-            executor.may_have(constraint, leases) && starts_soon
+            let starts_soon = || constraint.group.is_none() || executor.is_idle() || !others_idle();
+            executor.may_have(constraint, leases) && starts_soon()
         })
     }
 
@@ -151,8 +177,6 @@ impl Core {
 
     /// Whether this test must not go to this executor: peers were lost with it, and this machine can run it.
     pub(super) fn is_kept_from(&self, executor: ExecutorId, index: Index) -> bool {
-        self.strikes.is_kept_local(index)
-            && self.executors.place(executor) != Place::Local
-            && self.executors.has_local()
+        self.strikes.is_kept_local(index) && !self.executors.is_local(executor) && self.executors.has_local()
     }
 }

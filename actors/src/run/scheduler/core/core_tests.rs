@@ -1,6 +1,6 @@
 //! Tests of the scheduler's core with fixed sequences of inputs.
 
-use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output};
+use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place};
 
 use super::*;
 use crate::execution::executor::{Failed, Judged, Lease};

@@ -5,7 +5,7 @@ use std::time::Instant;
 use flotilla_messages::{Outcome, Place, Why};
 
 use super::Core;
-use crate::execution::executor::{ExecutorId, LeaseId};
+use crate::execution::executor::ExecutorId;
 use crate::run::aggregator::AggregatorMsg;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::executor::Executor;
@@ -34,12 +34,9 @@ impl Core {
         if most == 0 {
             return;
         }
-        let waits =
-            |leased: &Leased| leased.live && leased.started.is_none() && !self.is_checked(leased.index);
-        let waiting = self.leases.of(executor).filter(|(_, leased)| waits(leased));
-        let waiting: Vec<(LeaseId, u32)> = waiting.map(|(lease, leased)| (lease, leased.index)).collect();
         // Last first, since each is put at the front of the queue.
-        for (lease, index) in waiting.into_iter().rev().take(most) {
+        for lease in self.movable(executor, self.leases.last()).into_iter().rev().take(most) {
+            let Some(&Leased { index, .. }) = self.leases.get(lease) else { continue };
             if self.withdraw(lease) && !self.ending.has_begun() {
                 let executors = &self.executors;
                 self.explanations.set_reason(index, || taken_back(executors.place(executor), why));

@@ -1,7 +1,7 @@
 //! Work for idle executors near the end, when no test waits for them. They take over tests that others have not
 //! started, and run a second copy of tests that are late elsewhere. The first result counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Instant;
 
 use flotilla_messages::Why;
@@ -26,6 +26,9 @@ const LATE_UNMEASURED: f64 = 10.0;
 const PATIENCE_GROWTH: f64 = 4.0;
 /// Maximum number of live leases of one test. This machine may run one more, so that the run ends whatever peers do.
 const MOST_COPIES: usize = 3;
+
+/// The most tests that one sweep moves, and the most that it copies, so that no input takes long.
+const MOST_PER_SWEEP: u64 = 2048;
 
 /// The seconds that an idle executor needs for a typical test, and its number.
 type Idle = (f64, ExecutorId);
@@ -58,39 +61,35 @@ impl Core {
     /// Lets idle executors take over tests that others would start much later, the last ones first.
     fn take_over(&mut self, now: Instant, last_sent: LeaseId, idle: &[Idle]) {
         let typical = self.typical.seconds();
-        let busy = |(id, executor): (ExecutorId, &Executor)| {
-            let rate = executor.rate(now, typical);
-            (executor.wait(rate) >= WORTH_MOVING).then_some((id, (rate, Vec::new())))
+        // The bits of positive numbers are in the same order as the numbers.
+        let by_wait = |(id, executor): (ExecutorId, &Executor)| {
+            let wait = executor.wait(executor.rate(now, typical));
+            (wait >= WORTH_MOVING).then_some((wait.to_bits(), id))
         };
-        let mut victims: BTreeMap<ExecutorId, (f64, Vec<LeaseId>)> =
-            self.executors.iter().filter_map(busy).collect();
-        if victims.is_empty() {
-            return;
-        }
-        for (lease, leased) in self.leases.live_until(last_sent) {
-            let movable = leased.started.is_none() && !self.is_checked(leased.index);
-            if let (true, Some((_, leases))) = (movable, victims.get_mut(&leased.executor)) {
-                leases.push(lease);
-            }
-        }
+        let mut victims: BinaryHeap<_> = self.executors.iter().filter_map(by_wait).collect();
+        let (mut movable, before) = (BTreeMap::new(), self.leases.last().0);
         for &(length, thief) in idle {
             while self.executors.get(thief).is_some_and(Executor::is_idle) {
-                let longest = victims
-                    .iter()
-                    .filter(|(_, (_, leases))| !leases.is_empty())
-                    .filter_map(|(&id, &(rate, _))| Some((self.executors.get(id)?.wait(rate), rate, id)))
-                    .max_by(|a, b| a.0.total_cmp(&b.0));
-                let Some((wait, rate, victim)) = longest else { return };
-                let slots = self.executors.get(victim).map_or(1, Executor::slots);
-                if wait < WORTH_MOVING || length > wait + slots as f64 / rate {
-                    break;
+                let Some((wait, victim)) = victims.pop() else { return };
+                let leases = movable.entry(victim).or_insert_with(|| self.movable(victim, last_sent));
+                let (Some(lease), Some(busy)) = (leases.pop(), self.executors.get(victim)) else { continue };
+                let ends_there = f64::from_bits(wait) + busy.slots() as f64 / busy.rate(now, typical);
+                // The remaining thieves are slower still.
+                if length > ends_there || self.leases.last().0 - before >= MOST_PER_SWEEP {
+                    return;
                 }
-                let lease = victims.get_mut(&victim).and_then(|(_, leases)| leases.pop());
-                if let Some(lease) = lease {
-                    self.move_to(now, thief, lease);
-                }
+                self.move_to(now, thief, lease);
+                victims.extend(self.executors.get(victim).and_then(|busy| by_wait((victim, busy))));
             }
         }
+    }
+
+    /// Returns the leases that others may take over from an executor, oldest first.
+    pub(super) fn movable(&self, executor: ExecutorId, last_sent: LeaseId) -> Vec<LeaseId> {
+        let waits =
+            |leased: &Leased| leased.live && leased.started.is_none() && !self.is_checked(leased.index);
+        let movable = self.leases.of(executor).filter(|&(lease, leased)| lease <= last_sent && waits(leased));
+        movable.map(|(lease, _)| lease).collect()
     }
 
     /// Moves the test of a lease to another executor, if that one may run it.
@@ -117,7 +116,16 @@ impl Core {
             .filter_map(|(lease, leased)| Some((self.lateness(now, leased)?, lease)))
             .collect();
         late.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let (mut still_idle, before) = (idle, self.leases.last().0);
         for (_, lease) in late {
+            while let [(_, first), rest @ ..] = still_idle
+                && !self.executors.get(*first).is_some_and(Executor::is_idle)
+            {
+                still_idle = rest;
+            }
+            if self.leases.last().0 - before >= MOST_PER_SWEEP {
+                return;
+            }
             let Some(leased) = self.leases.get(lease) else { continue };
             let (index, attempt, begun) = (leased.index, leased.attempt, leased.started.is_some());
             let (at, since) = (leased.executor, leased.started.unwrap_or(leased.since));
@@ -125,7 +133,7 @@ impl Core {
                 self.bring_home(lease, idle);
                 continue;
             }
-            let Some(id) = self.executor_for_copy(now, lease, index, idle) else { continue };
+            let Some(id) = self.executor_for_copy(now, lease, index, still_idle) else { continue };
             if !begun {
                 self.withdraw(lease);
             }
@@ -185,6 +193,9 @@ impl Core {
     fn lateness(&self, now: Instant, leased: &Leased) -> Option<f64> {
         let executor = self.executors.get(leased.executor)?;
         let elapsed = now.saturating_duration_since(leased.started.unwrap_or(leased.since)).as_secs_f64();
+        if elapsed <= LATE_AT_LEAST && !executor.suspected {
+            return None;
+        }
         let typical = self.typical.seconds();
         let expected = if self.typical.is_measured() {
             (LATE_FACTOR * self.table.length(leased.index).seconds(typical)).max(LATE_AT_LEAST)
