@@ -11,6 +11,7 @@ use flotilla_actors::kit::{Endpoint, unix_seconds};
 use flotilla_actors::net::link::Timing;
 use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession};
 use flotilla_actors::run::history::DurationEstimates;
+use flotilla_actors::run::scheduler::INFRA_RETRIES;
 use flotilla_actors::trust::identity::{Home, Identity};
 
 use flotilla_actors::run::PeersOptions;
@@ -37,6 +38,8 @@ const DURATIONS_TIMEOUT: Duration = Duration::from_millis(50);
 const DEFAULT_MIN_SECONDS: u32 = 3;
 /// The default of `--peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
+/// The default of `--infra-wait`, in seconds.
+const DEFAULT_INFRA_WAIT: u32 = 60;
 
 /// The other machines that a run can use.
 #[derive(Default)]
@@ -216,6 +219,8 @@ impl Network {
             cache: home.path().join("data/inputs"),
             env: variables(&settings.env, request.tree.keeps_lang()),
             timeout: Duration::from_secs(settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into()),
+            infra_retries: settings.infra_retries.unwrap_or(INFRA_RETRIES),
+            infra_wait: Duration::from_secs(settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into()),
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })

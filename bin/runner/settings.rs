@@ -207,6 +207,14 @@ options! {
         #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Other machines")]
         pub peer_timeout: Option<u32>,
 
+        /// If peers keep dying under a test, run it alone up to N times before it is an infrastructure error [default: 3].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Other machines")]
+        pub infra_retries: Option<u32>,
+
+        /// With --local-jobs=0, wait this many seconds for a peer to come back when none is left [default: 60].
+        [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
+        pub infra_wait: Option<u32>,
+
         /// Which unexpected results of peers to confirm on this machine before they count [default: auto].
         [network] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
         pub confirm_failures: Option<Confirm>,

@@ -93,6 +93,7 @@ pub use placement::{Place, Placement, Why};
 pub use recipe::{Part, Recipe, RecipeError};
 pub use skip::{Skip, SkippedTest};
 pub use summary::{
-    Asked, Counts, FlakyTest, PeerShare, RunEnd, RunStats, RunStatus, RunningTest, StopReason, Summary,
+    Asked, Counts, FlakyTest, InfraError, PeerShare, RunEnd, RunStats, RunStatus, RunningTest, StopReason,
+    Summary,
 };
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};

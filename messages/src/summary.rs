@@ -23,6 +23,8 @@ pub enum StopReason {
     TotalTimeout,
     /// The run cannot go on: listing failed, or no executor is left.
     Broken,
+    /// Only tests are left that no executor can finish: [`RunEnd::infra_errors`].
+    Infrastructure,
 }
 
 /// The numbers of tests by verdict.
@@ -162,12 +164,12 @@ impl Summary {
     ///
     /// 0: all outcomes were expected; 1: some were not, or some tests were flaky and [`Self::flaky_fails`] is set, or
     /// the total timeout cut tests off and [`Self::timeout_fails`] is set; 2: no test ran; 3: interrupted; 4:
-    /// terminated; 5: the run was aborted.
+    /// terminated; 5: the run was aborted, or had infrastructure errors.
     pub fn exit_code(&self) -> u8 {
         match self.stopped {
             Some(StopReason::Interrupted) => 3,
             Some(StopReason::Terminated) => 4,
-            Some(StopReason::Broken) => 5,
+            Some(StopReason::Broken | StopReason::Infrastructure) => 5,
             _ if self.counts.unexpected > 0 => 1,
             _ if self.flaky_fails && self.counts.flaky > 0 => 1,
             Some(StopReason::TotalTimeout) if self.timeout_fails && self.is_partial() => 1,
@@ -184,6 +186,8 @@ pub struct RunEnd {
     pub summary: Summary,
     /// The listed tests without a verdict, in the order of the listing: [`Summary::not_run`] of them.
     pub not_run: Vec<CaseId>,
+    /// Those of `not_run` that no executor could finish.
+    pub infra_errors: Vec<InfraError>,
     /// The tests that were flaky, in the order of their verdicts.
     pub flaky: Vec<FlakyTest>,
     /// Each peer's share, by the peer's name.
@@ -195,8 +199,18 @@ pub struct RunEnd {
 impl RunEnd {
     /// The end of a run in which every test has a verdict, without flaky tests and peers.
     pub fn of(summary: Summary) -> Self {
-        Self { summary, not_run: Vec::new(), flaky: Vec::new(), peers: BTreeMap::new(), cause: None }
+        let (not_run, infra_errors, flaky, peers) = Default::default();
+        Self { summary, not_run, infra_errors, flaky, peers, cause: None }
     }
+}
+
+/// An infrastructure error: a test that no executor could finish. It has neither passed nor failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InfraError {
+    /// The test's number.
+    pub test: CaseId,
+    /// What happened; reads well after the test's name and a colon.
+    pub reason: String,
 }
 
 /// A test whose outcome was first unexpected, then expected in a rerun.

@@ -95,10 +95,10 @@ impl Guest {
         command
     }
 
-    /// Runs a shell script as a test on the peer.
+    /// Runs a shell script as a test on the peer, once even if it ends its job.
     pub fn run(&self, script: &str) -> Ran {
         self.tree.test("attack", script);
-        Ran(self.runner().arg("--show-output=all").output().unwrap())
+        Ran(self.runner().args(["--show-output=all", "--infra-wait=0"]).output().unwrap())
     }
 
     /// Runs each attack on the peer, and asserts what it prints.

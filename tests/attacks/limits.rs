@@ -26,6 +26,28 @@ fn a_job_above_its_memory_ends() {
     assert_ends(&guest, "./attack memory 150", REASON);
 }
 
+/// Regression: the peer was given up, and the other tests with it.
+#[test]
+fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
+    let Some(guest) = Guest::of("full", "max-memory = 120") else { return };
+    for (name, script) in [("a", "exit 0"), ("attack", "./attack memory 150"), ("z", "exit 0")] {
+        guest.tree.test(name, script);
+    }
+    let reports = tempfile::tempdir().unwrap();
+    let [json, junit] = ["results.json", "junit.xml"].map(|name| reports.path().join(name));
+    let mut runner = guest.runner();
+    runner.args(["--infra-retries=1", "--json-test-results"]).arg(&json).arg("--junitout").arg(&junit);
+    let ran = Ran(runner.output().unwrap());
+    assert_eq!(ran.code(), Some(5), "{}", ran.all());
+    for said in ["2 tests: 2 passed, 1 infrastructure error", "its executor died once while it ran alone"] {
+        assert!(ran.stdout().contains(said), "{}", ran.all());
+    }
+    let error = &crate::support::json(&json)["infrastructure_errors"][0];
+    assert_eq!(error["name"], "mjsunit/attack");
+    assert!(error["reason"].as_str().unwrap().ends_with("(work.max-memory)"), "{error}");
+    assert_eq!(fs::read_to_string(junit).unwrap().matches(r#"type="infrastructure""#).count(), 1);
+}
+
 #[test]
 fn a_job_has_few_processes_and_dies_before_the_daemon() {
     let Some(guest) = Guest::of("full", "max-processes = 60") else { return };

@@ -109,6 +109,8 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         engine: Engine::Native(Native { probes: inputs.probes, ..Native::here() }),
         env: vec![("LANG".into(), "C".into()), ("FIXTURE".into(), root.to_string_lossy().into())],
         timeout: Duration::from_secs(120),
+        infra_retries: 3,
+        infra_wait: Duration::from_secs(60),
         timing: Timing::default(),
         daemon: None,
     }
@@ -313,7 +315,8 @@ async fn a_run_without_local_jobs_ends_when_its_last_peer_has_left() {
     let fixture = slow_tree(60);
     let tree = open(&fixture, 60);
     let mut cluster = cluster(2).await;
-    let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1])));
+    let peers = PeersOptions { infra_wait: Duration::from_secs(1), ..peers(&cluster, &tree, &[1]) };
+    let options = options(&fixture.root(), 0, Some(peers));
     let mut leaving = cluster.peers[1].daemon.take();
     let ran = Ran::watched(options, &tree, move |event, _| {
         if let EventKind::Finished(_) = event

@@ -15,6 +15,7 @@ mod chaos;
 mod disk;
 mod faults;
 mod fleet;
+mod losses;
 #[path = "../machine/mod.rs"]
 mod machine;
 mod run;

@@ -96,11 +96,37 @@ pub enum ExecutorEventKind {
     Suspected,
     /// The executor is no longer silent.
     Recovered,
-    /// The executor is lost, with all leases that it has not answered.
+    /// The executor is lost, with all leases that it has not answered. Its tests are not the cause.
     Lost {
         /// The reason, for display.
         reason: String,
     },
+    /// As `Lost`, but a test that was running may be the cause.
+    Died {
+        /// What died.
+        death: Death,
+        /// The reason, for display.
+        reason: String,
+    },
+}
+
+impl ExecutorEventKind {
+    /// Returns the last event of an executor.
+    pub fn end(death: Option<Death>, reason: String) -> Self {
+        match death {
+            Some(death) => Self::Died { death, reason },
+            None => Self::Lost { reason },
+        }
+    }
+}
+
+/// What died while tests ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Death {
+    /// The job host: it was killed, or its tests exceeded a limit.
+    JobHost,
+    /// The peer's daemon, as far as is known: its connection was closed without Bye.
+    Daemon,
 }
 
 /// How a lease ended.
@@ -180,7 +206,7 @@ pub struct Failed {
     pub id: String,
     /// The case, if one could be made.
     pub case: Option<TestCase>,
-    /// FAIL, or CRASH for a test that took executors down.
+    /// FAIL or CRASH.
     pub outcome: Outcome,
     /// Why there is no output to judge.
     pub reason: String,

@@ -28,7 +28,7 @@ use crate::execution::reaper::{ReaperError, ReaperGuard};
 use crate::execution::scratch;
 use crate::kit::DeathWatch;
 use crate::run::aggregator::{AggregatorMsg, Reporter, ResultAggregator, VerdictPolicy};
-use crate::run::scheduler::{FailureLimit, History, Join, NoHistory, Scheduler, Stop};
+use crate::run::scheduler::{FailureLimit, History, INFRA_RETRIES, Join, NoHistory, Scheduler, Stop};
 
 /// The executor number of this machine.
 const LOCAL: ExecutorId = ExecutorId(0);
@@ -260,6 +260,7 @@ fn start_actors(
         let watch = DeathWatch::new("scheduler", events.clone());
         let scheduler = Scheduler::new(cases, recipient, watch)
             .with_policy(options.confirm_failures, options.reruns, limit, history)
+            .with_infra_retries(options.peers.as_ref().map_or(INFRA_RETRIES, |peers| peers.infra_retries))
             .unsorted(options.unsorted)
             .explaining(options.explain);
         listing = scheduler.list(context.address().recipient());

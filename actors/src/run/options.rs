@@ -104,6 +104,10 @@ pub struct PeersOptions {
     pub env: Vec<(String, String)>,
     /// How long a peer may make no progress, on top of the time that its work may take.
     pub timeout: Duration,
+    /// How often a test that is suspected of killing executors runs alone on a peer before it is given up.
+    pub infra_retries: u32,
+    /// How long a run without local jobs waits for a peer to come back.
+    pub infra_wait: Duration,
     /// The timeouts of links.
     pub timing: Timing,
     /// A session with this host's own daemon, if it runs. The run reports the speed of peers and unresponsive peers to

@@ -110,7 +110,10 @@ impl Ending {
         let tests =
             if end.not_run.len() == 1 { "1 test has" } else { &format!("{} tests have", end.not_run.len()) };
         let mut lines = vec![format!("{tests} no verdict ({reason}):")];
-        lines.extend(end.not_run.iter().take(NAMED).map(|id| format!("  {}", self.cases.name(*id))));
+        lines.extend(end.not_run.iter().take(NAMED).map(|&id| match early_end::infra_error(end, id) {
+            Some(error) => format!("  {}: {error}", self.cases.name(id)),
+            None => format!("  {}", self.cases.name(id)),
+        }));
         if let more @ 1.. = end.not_run.len().saturating_sub(NAMED) {
             lines.push(format!("  ... and {more} more"));
         }

@@ -58,6 +58,17 @@ struct Document<'a> {
     left_behind: &'a [Leak],
     /// Listed tests without a verdict, because the run ended early.
     not_run: TestNames,
+    /// Those of them that no executor could finish.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    infrastructure_errors: Vec<UnfinishedTest<'a>>,
+}
+
+/// A test that no executor could finish.
+#[derive(Serialize)]
+struct UnfinishedTest<'a> {
+    name: String,
+    variant: String,
+    reason: &'a str,
 }
 
 /// A test that left processes behind.
@@ -157,6 +168,10 @@ impl Json {
     fn write(&self, end: &RunEnd) {
         let mut not_run = TestNames::default();
         end.not_run.iter().for_each(|id| not_run.add(&self.cases.name(*id)));
+        let unfinished = end.infra_errors.iter().map(|error| {
+            let name = self.cases.name(error.test);
+            UnfinishedTest { name: name.path(), variant: name.variation(), reason: &error.reason }
+        });
         let document = Document {
             results: &self.results,
             max_rss_tests: self.resident.records(),
@@ -170,6 +185,7 @@ impl Json {
             skipped: skipped(&*self.cases, self.skips.clone()),
             left_behind: &self.leaks,
             not_run,
+            infrastructure_errors: unfinished.collect(),
         };
         match serde_json::to_vec(&document) {
             Ok(bytes) => {

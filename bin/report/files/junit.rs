@@ -114,7 +114,12 @@ impl Junit {
         if let Some(reason) = early_end::reason(&end.summary).filter(|_| end.summary.is_partial()) {
             for test in &end.not_run {
                 let mut status = TestCaseStatus::skipped();
-                status.set_message(format!("not run: {reason}"));
+                if let Some(error) = early_end::infra_error(end, *test) {
+                    status = TestCaseStatus::non_success(NonSuccessKind::Error);
+                    status.set_type("infrastructure").set_message(error);
+                } else {
+                    status.set_message(format!("not run: {reason}"));
+                }
                 suite.add_test_case(named(&self.cases.name(*test), status));
             }
             suite.add_test_case(incomplete(end));

@@ -1,6 +1,6 @@
 //! Why a run ends early, in words.
 
-use flotilla_messages::{RunEnd, StopReason, Summary};
+use flotilla_messages::{CaseId, RunEnd, StopReason, Summary};
 
 /// Returns a sentence for the moment at which the run begins to end.
 pub fn announcement(reason: StopReason) -> &'static str {
@@ -11,7 +11,7 @@ pub fn announcement(reason: StopReason) -> &'static str {
         // The option is not named: --until-fail stops there as well.
         StopReason::TooManyFailures(1) => "Stopping after the first failure.",
         StopReason::TooManyFailures(_) => "Too many failures, exiting (--exit-after-n-failures).",
-        StopReason::Broken => "The run cannot continue: stopping tests.",
+        StopReason::Broken | StopReason::Infrastructure => "The run cannot continue: stopping tests.",
     }
 }
 
@@ -27,6 +27,7 @@ pub fn reason(summary: &Summary) -> Option<String> {
             format!("stopped after {count} failures: --exit-after-n-failures")
         }
         StopReason::Broken => "the run was aborted".into(),
+        StopReason::Infrastructure => "infrastructure error".into(),
     })
 }
 
@@ -41,9 +42,17 @@ pub fn explained(end: &RunEnd) -> Option<String> {
 pub fn not_run(summary: &Summary) -> Option<String> {
     let reason = reason(summary)?;
     Some(match (summary.not_run, summary.listing_complete) {
+        (count, _) if summary.stopped == Some(StopReason::Infrastructure) => {
+            format!("{count} {reason}{}", if count == 1 { "" } else { "s" })
+        }
         (0, true) => reason,
         (0, false) => format!("not all tests were listed ({reason})"),
         (count, true) => format!("{count} not run ({reason})"),
         (count, false) => format!("{count} or more not run ({reason})"),
     })
+}
+
+/// Returns why no executor could finish this test, if that is so.
+pub fn infra_error(end: &RunEnd, test: CaseId) -> Option<&str> {
+    end.infra_errors.iter().find(|error| error.test == test).map(|error| error.reason.as_str())
 }

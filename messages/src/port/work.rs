@@ -98,6 +98,12 @@ pub enum WorkMessage {
     },
     /// Client to peer: nothing more will be assigned, and results of open leases are no longer needed.
     Done,
+    /// Peer to client: the job host died, and with it the tests that were reported as started and not as finished. Only
+    /// Bye follows. The client may come back for a new job.
+    JobDied {
+        /// The reason, as text for users.
+        reason: String,
+    },
     /// Peer to client: the request is rejected, or can no longer be served. Only Bye follows.
     Refused {
         /// The reason, as text for users.
@@ -187,6 +193,7 @@ impl WorkMessage {
             | Self::Pack(_)
             | Self::Ready { .. }
             | Self::Done
+            | Self::JobDied { .. }
             | Self::Refused { .. } => true,
         }
     }

@@ -379,6 +379,7 @@ impl Handler<ExecutorEvent> for WorkSession {
             ExecutorEventKind::Queued { .. } => return,
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
+            ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
             ExecutorEventKind::Ready { .. } => Input::Prepared,
             ExecutorEventKind::Suspected | ExecutorEventKind::Recovered => return,
         };

@@ -61,6 +61,8 @@ pub enum Input {
     Lacking,
     /// Something necessary does not work. Reads well after "cannot work for you: ".
     Broken(String),
+    /// The job host died while it had tests, for this reason.
+    JobDied(String),
     /// A test's process is about to start.
     Started {
         /// The client's number of the lease.
@@ -264,6 +266,12 @@ impl Session {
             }
             (Input::Lacking, SessionState::Preparing) => self.survey(effects),
             (Input::Broken(reason), _) => self.refuse(format!("cannot run your tests: {reason}"), effects),
+            (Input::JobDied(reason), _) => {
+                self.flush(effects);
+                effects.push(Effect::Send(WorkMessage::JobDied { reason: reason.clone() }));
+                effects.push(Effect::Close(reason.clone()));
+                self.over(reason, effects);
+            }
             (Input::Refuse(reason), _) => self.refuse(reason, effects),
             (Input::Stop(reason), _) => {
                 self.flush(effects);
@@ -341,6 +349,7 @@ impl Session {
                 | WorkMessage::Want(_)
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
+                | WorkMessage::JobDied { .. }
                 | WorkMessage::Refused { .. },
                 _,
             ) => self.refuse("a message that clients may not send".into(), effects),

@@ -22,8 +22,8 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::protocol::{HostEvent, HostOrder, HostSetup, LARGE, PIPE};
-use crate::execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
+use super::protocol::{HostEvent, HostOrder, HostSetup, LARGE, PIPE, UNFIT};
+use crate::execution::executor::{Death, ExecutorEventKind, LeaseId, LeaseResult};
 use crate::execution::pool::LocalPool;
 use crate::execution::process::OutputViewer;
 
@@ -37,7 +37,7 @@ type LeaseOutputs = Vec<(LeaseId, Vec<u8>)>;
 
 /// Where the events of a job host go.
 pub struct HostOwner {
-    /// Gets the events of an executor: `Ready` once tests can run, those of the leases, and at last `Lost`.
+    /// Gets the events of an executor: `Ready` once tests can run, those of the leases, and at last `Lost` or `Died`.
     pub events: Box<dyn Fn(ExecutorEventKind)>,
     /// Gets the reason why an engine has failed its trial.
     pub trial_failed: Box<dyn Fn(String)>,
@@ -110,13 +110,15 @@ impl JobHost {
             };
             let closer = writer.clone();
             // If the supervisor is killed, the job must not go on without limits.
-            let exit = actix_rt::task::spawn_blocking(move || supervisor.wait().map(|_| closer.abort()));
-            let (read, said, _) = tokio::join!(read, last_words(errors), exit);
+            let exit = actix_rt::task::spawn_blocking(move || supervisor.wait().inspect(|_| closer.abort()));
+            let (read, said, exit) = tokio::join!(read, last_words(errors), exit);
             let reason = said.unwrap_or_else(|| match read {
                 Ok(()) => "the job host has ended".to_owned(),
                 Err(error) => format!("cannot read from the job host: {error}"),
             });
-            (shared.owner.events)(ExecutorEventKind::Lost { reason });
+            let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(UNFIT.into()));
+            let death = (!unfit && !shared.open.borrow().is_empty()).then_some(Death::JobHost);
+            (shared.owner.events)(ExecutorEventKind::end(death, reason));
             drop(ending);
         });
         Ok(host)

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use flotilla_messages::Extent;
 use rustix::process::{Signal, set_parent_process_death_signal};
 
-use super::protocol::{HostSetup, read_frame};
-use super::supervisor::{self, INSIDE};
+use super::protocol::{HostSetup, UNFIT, read_frame};
+use super::supervisor::{self, INSIDE, JobError};
 use super::{probes, relay};
 use crate::execution::confine::{ConfineError, Doing};
 use crate::execution::limits::JobLimits;
@@ -26,7 +26,8 @@ pub fn main(words: &[OsString]) -> ExitCode {
         Err(reason) => {
             // Nobody reads it if the owner is gone.
             let _ = writeln!(io::stderr(), "{reason}");
-            ExitCode::FAILURE
+            let of_a_test = reason.downcast_ref().is_some_and(JobError::may_be_of_a_test);
+            if of_a_test { ExitCode::FAILURE } else { ExitCode::from(UNFIT) }
         }
     }
 }

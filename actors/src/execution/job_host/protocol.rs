@@ -24,6 +24,9 @@ pub(super) const PIPE: usize = 64 << 10;
 /// The size limits of frames that no other machine has a say in.
 pub(super) const LARGE: Limits = Limits { wire: 1 << 30, body: 1 << 30 };
 
+/// The supervisor's exit code if the job cannot go on whichever tests run. After any other end, a new job may succeed.
+pub(super) const UNFIT: u8 = 3;
+
 /// Everything that a job host needs before its first lease. Paths are absolute, and need not be UTF-8.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostSetup {

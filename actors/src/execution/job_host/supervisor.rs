@@ -34,6 +34,13 @@ pub(super) enum JobError {
     Killed(ExitStatus),
 }
 
+impl JobError {
+    /// Whether a single test can cause this.
+    pub(super) fn may_be_of_a_test(&self) -> bool {
+        matches!(self, Self::Killed(_) | Self::Limit(Excess::Memory(_) | Excess::Disk(_)))
+    }
+}
+
 /// Runs the job host until it ends, the job exceeds a limit, or the owner closes `orders`.
 pub(super) fn supervise(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
     let _ = rustix::thread::set_name(NAME);

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use flotilla_messages::{
-    Asked, Captured, CaseId, Event, EventKind, RunStatus, StopReason, Summary, TestReport,
+    Asked, Captured, CaseId, Event, EventKind, InfraError, RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
 
 use super::message::{AggregatorMsg, Attempt};
@@ -28,6 +28,7 @@ pub struct Core {
     progress: Progress,
     stopped: Option<StopReason>,
     skipped: u64,
+    infra_errors: Vec<InfraError>,
     done: bool,
 }
 
@@ -35,7 +36,15 @@ impl Core {
     /// Creates the core of a run that began at `begun`.
     pub fn new(policy: VerdictPolicy, begun: Instant) -> Self {
         let progress = Progress::new(begun);
-        Self { policy, last_verdict: begun, progress, stopped: None, skipped: 0, done: false }
+        Self {
+            policy,
+            last_verdict: begun,
+            progress,
+            stopped: None,
+            skipped: 0,
+            infra_errors: Vec::new(),
+            done: false,
+        }
     }
 
     /// Sets the number of skipped tests for the summary. Call it before the last message.
@@ -73,6 +82,11 @@ impl Core {
                 let running = self.progress.outputs(outputs);
                 events.push(self.progress.event(now, EventKind::Asked(Asked::Running(running))));
             }
+            AggregatorMsg::GivenUp(error) => {
+                self.progress.left(error.test, None);
+                self.stopped.get_or_insert(StopReason::Infrastructure);
+                self.infra_errors.push(error);
+            }
             AggregatorMsg::Left { test, runs_on } => self.progress.left(test, runs_on),
             AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
             AggregatorMsg::Over { not_run, all_found } => {
@@ -89,7 +103,8 @@ impl Core {
                     flaky_fails: self.policy.flaky_fails,
                     timeout_fails: self.policy.timeout_fails,
                 };
-                let end = self.progress.end(summary, not_run);
+                let infra_errors = std::mem::take(&mut self.infra_errors);
+                let end = RunEnd { infra_errors, ..self.progress.end(summary, not_run) };
                 events.push(self.progress.event(now, EventKind::RunFinished(Box::new(end))));
             }
         }

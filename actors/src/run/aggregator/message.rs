@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::Message;
 use flotilla_messages::denial::denial;
-use flotilla_messages::{CaseId, EventKind, Outcome, Place, Times};
+use flotilla_messages::{CaseId, EventKind, InfraError, Outcome, Place, Times};
 use tokio::sync::oneshot;
 
 use crate::execution::executor::LeaseResult;
@@ -73,6 +73,8 @@ pub enum AggregatorMsg {
         /// The peer on which the test ended unexpectedly, if it ended as expected here.
         differs_on: Option<String>,
     },
+    /// No executor can finish a test. It gets no verdict.
+    GivenUp(InfraError),
     /// The executor that ran a test is lost. Comes before the notice about that.
     Left {
         /// The test's number.

@@ -161,7 +161,7 @@ impl Progress {
     /// far.
     pub fn end(&mut self, summary: Summary, not_run: Vec<CaseId>) -> RunEnd {
         let (flaky, peers) = (std::mem::take(&mut self.flaky), std::mem::take(&mut self.peers));
-        RunEnd { summary, not_run, flaky, peers, cause: None }
+        RunEnd { not_run, flaky, peers, ..RunEnd::of(summary) }
     }
 
     fn count(&mut self, report: &TestReport) {

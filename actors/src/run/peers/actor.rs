@@ -105,6 +105,7 @@ impl Peers {
         };
         Self {
             limits: PeerLimits { output_cap: options.output_cap, timeout: peers.timeout },
+            core: Core::new(idle_local_executor.is_some(), peers.infra_wait),
             options: peers,
             packet,
             max_heavy: options.max_heavy,
@@ -115,7 +116,6 @@ impl Peers {
             idle_local_executor,
             scanned: false,
             job: None,
-            core: Core::new(idle_local_executor.is_some()),
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,

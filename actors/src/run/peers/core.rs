@@ -22,10 +22,13 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 /// A peer that stayed this long starts again with the first pause.
 pub(super) const STEADY: Duration = Duration::from_secs(10);
-/// If nothing else runs tests, an absent peer is dialled this many more times, which takes about seven seconds.
+/// For this long after a peer has left, it is most likely restarting, and the pauses do not grow.
+const RESTARTING: Duration = Duration::from_secs(60);
+/// If nothing else runs tests and no peer has ever joined, a peer is dialled this many more times: for about seven seconds.
 pub(super) const MOST_DIALS_ALONE: u32 = 4;
 /// If nothing else runs tests, a peer is given up once it has joined and left this often in a row without a result.
-pub(super) const MOST_FRUITLESS_JOINS: u32 = 8;
+/// That is more than it takes to find a test that kills it.
+pub(super) const MOST_FRUITLESS_JOINS: u32 = 16;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
@@ -151,8 +154,8 @@ struct RunPeer {
     moved: bool,
     /// True if the peer has ever joined.
     known: bool,
-    /// Why the peer left after it had joined.
-    left: Option<String>,
+    /// When and why the peer left after it had joined.
+    left: Option<(Instant, String)>,
     /// Number of dials since the peer last stayed for [`STEADY`].
     dials: u32,
     /// How often the peer has joined since its last result.
@@ -174,6 +177,12 @@ pub(super) struct Core {
     peers: Vec<RunPeer>,
     /// True if only peers run tests.
     alone: bool,
+    /// How long such a run waits for a peer to come back.
+    wait: Duration,
+    /// Number of peers that are `Here`.
+    here: usize,
+    /// Since when none is, if any ever was.
+    deserted: Option<Instant>,
     /// Why peers are not used, one reason per peer.
     reasons: Vec<String>,
     none_left: bool,
@@ -181,9 +190,19 @@ pub(super) struct Core {
 }
 
 impl Core {
-    /// Creates the core. `alone` is true if no tests run on this machine.
-    pub(super) fn new(alone: bool) -> Self {
-        Self { peers: Vec::new(), alone, reasons: Vec::new(), none_left: false, over: false }
+    /// Creates the core. `alone` is true if no tests run on this machine; the run then ends `wait` after its last peer
+    /// has left.
+    pub(super) fn new(alone: bool, wait: Duration) -> Self {
+        Self {
+            peers: Vec::new(),
+            alone,
+            wait,
+            here: 0,
+            deserted: None,
+            reasons: Vec::new(),
+            none_left: false,
+            over: false,
+        }
     }
 
     /// Handles one input and appends the resulting effects to `effects`, which must be performed in that order.
@@ -221,7 +240,8 @@ impl Core {
                 }
             }
             Input::Over { peer, key, reason, joined, again } => {
-                if self.left(peer, key) {
+                let had_any = self.here > 0;
+                if self.left(now, peer, key) {
                     match reason {
                         Some(reason) => {
                             let end = ProxyEnd { reason, joined, again, answered: key.is_some() };
@@ -230,6 +250,12 @@ impl Core {
                         None => self.dismissed(peer),
                     }
                     self.look_whether_any_is_left(effects);
+                    if had_any && self.here == 0 && self.alone && !self.none_left {
+                        let seconds = self.wait.as_secs();
+                        effects.push(Effect::Notice(format!(
+                            "no peer is left: waiting up to {seconds} s (--infra-wait)"
+                        )));
+                    }
                 }
             }
             Input::PauseOver(peer) => {
@@ -302,6 +328,9 @@ impl Core {
         let again = if peer.known { " again" } else { "" };
         (peer.state, peer.known) = (PeerState::Here(now), true);
         peer.fruitless_joins += 1;
+        // Dials that failed while it was away do not make the next pause longer.
+        peer.dials = peer.dials.min(peer.fruitless_joins);
+        (self.here, self.deserted) = (self.here + 1, None);
         let name = peer.target.name.clone();
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
@@ -312,10 +341,14 @@ impl Core {
     }
 
     /// Handles the end of a proxy. Returns true if the peer was in a state that has a proxy.
-    fn left(&mut self, number: usize, key: Option<Fingerprint>) -> bool {
+    fn left(&mut self, now: Instant, number: usize, key: Option<Fingerprint>) -> bool {
         let Some(peer) = self.peers.get_mut(number) else { return false };
         // Another key at that address is another peer.
         peer.target.key = key.or(peer.target.key);
+        if let PeerState::Here(_) = peer.state {
+            self.here -= 1;
+            self.deserted = (self.here == 0).then_some(now);
+        }
         matches!(peer.state, PeerState::Dialled | PeerState::Here(_))
     }
 
@@ -328,29 +361,33 @@ impl Core {
 
     fn proxy_ended(&mut self, now: Instant, number: usize, end: ProxyEnd, effects: &mut Vec<Effect>) {
         let ProxyEnd { reason, joined, again, answered } = end;
-        let here = |peer: &RunPeer| matches!(peer.state, PeerState::Here(_));
-        let others = self.peers.iter().enumerate().any(|(other, peer)| other != number && here(peer));
+        let since = |then| now.saturating_duration_since(then);
+        let time_left =
+            self.deserted.filter(|_| self.alone).map(|then| self.wait.saturating_sub(since(then)));
         let Some(peer) = self.peers.get_mut(number) else { return };
         let (name, key) = (peer.target.name.clone(), peer.target.key);
         if let (true, Some(key)) = (again, key) {
             effects.push(Effect::Unresponsive { key, reason: reason.clone() });
         }
-        if let PeerState::Here(since) = peer.state
-            && now.saturating_duration_since(since) >= STEADY
+        if let PeerState::Here(then) = peer.state
+            && since(then) >= STEADY
         {
             peer.dials = 0;
         }
         // A peer that never answered is most likely switched off. One that answered may return, and one that has moved
         // was dialled at the wrong address.
         let seen = peer.known || answered || peer.moved || (key.is_some() && peer.dials > 1);
-        let is_absent = !others && peer.dials > MOST_DIALS_ALONE;
+        let is_absent =
+            self.here == 0 && time_left.map_or(peer.dials > MOST_DIALS_ALONE, |left| left.is_zero());
         let enough = self.alone && (is_absent || peer.fruitless_joins >= MOST_FRUITLESS_JOINS);
         if again && seen && !enough {
             peer.state = PeerState::Pausing;
-            let pause = pause(peer.dials);
+            let restarting = !joined && peer.left.as_ref().is_some_and(|(then, _)| since(*then) < RESTARTING);
+            let pause = if restarting { FIRST_PAUSE } else { pause(peer.dials) };
+            let pause = time_left.map_or(pause, |left| pause.min(left).max(FIRST_PAUSE));
             log::info!("reconnecting to {name} in {:.1} s: {reason}", pause.as_secs_f32());
             if joined {
-                peer.left = Some(reason.clone());
+                peer.left = Some((now, reason.clone()));
                 effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
             }
             effects.push(Effect::Pause { peer: number, pause });
@@ -358,7 +395,7 @@ impl Core {
         }
         peer.state = PeerState::GivenUp;
         let reason = match peer.left.take() {
-            Some(left) if !joined => format!("{left}; then {reason}"),
+            Some((_, left)) if !joined => format!("{left}; then {reason}"),
             _ => reason,
         };
         let used = if peer.known { "is no longer used" } else { "is not used" };

@@ -10,6 +10,7 @@ use super::core::*;
 use crate::run::proxy::Target;
 
 const KEY: Fingerprint = Fingerprint([7; 32]);
+const WAIT: Duration = Duration::from_secs(100);
 
 fn target(name: &str, address: u8, key: Option<Fingerprint>) -> Target {
     Target { name: name.into(), address: ([10, 0, 0, address], 9992).into(), key }
@@ -23,7 +24,7 @@ struct World {
 impl World {
     /// Creates a world with one peer, which is dialled.
     fn new(alone: bool, key: Option<Fingerprint>) -> Self {
-        let mut world = Self { core: Core::new(alone), now: Instant::now() };
+        let mut world = Self { core: Core::new(alone, WAIT), now: Instant::now() };
         let bob = target("bob", 1, key);
         let effects = world.handle(Input::Begin(vec![bob.clone()]));
         let asked = Effect::Part { peer: "bob".into(), part: PeerPart::Asked };
@@ -91,7 +92,8 @@ fn pauses_grow_until_a_peer_has_stayed() {
         assert_eq!(world.handle(Input::PauseOver(0)), [Effect::Dial { peer: 0, target }]);
     }
     assert_eq!(seen, [500, 1000, 2000, 4000, 8000, 15_000, 15_000]);
-    for (stays, pause) in [(STEADY - Duration::from_secs(1), 15_000), (STEADY, 500)] {
+    let brief = STEADY - Duration::from_secs(1);
+    for (stays, pause) in [(brief, 500), (brief, 1000), (brief, 2000), (STEADY, 500)] {
         world.join();
         world.now += stays;
         assert_eq!(pauses(&world.over(Some(KEY), true, true)), [pause]);
@@ -142,10 +144,28 @@ fn without_local_jobs_a_peer_is_dialled_a_few_times_before_the_run_ends() {
     assert_eq!(effects.last(), Some(&Effect::NoneLeft { reason }));
 }
 
+/// Regression: a run without local jobs ended after seven seconds without peers.
+#[test]
+fn a_run_waits_for_its_last_peer_to_come_back() {
+    let mut world = World::new(true, Some(KEY));
+    world.join();
+    let left = world.now;
+    let mut effects = world.over(Some(KEY), true, true);
+    assert_eq!(notices(&effects), ["no peer is left: waiting up to 100 s (--infra-wait)"]);
+    while let [pause] = pauses(&effects)[..] {
+        assert_eq!(pause == 500, world.now - left < Duration::from_secs(60));
+        world.now += Duration::from_millis(pause);
+        world.handle(Input::PauseOver(0));
+        effects = world.over(None, false, true);
+    }
+    assert!(matches!(effects[..], [.., Effect::NoneLeft { .. }]));
+    assert_eq!(world.now - left, WAIT);
+}
+
 #[test]
 fn without_peers_and_local_jobs_a_run_says_so() {
     for alone in [false, true] {
-        let mut world = World { core: Core::new(alone), now: Instant::now() };
+        let mut world = World { core: Core::new(alone, WAIT), now: Instant::now() };
         let effects = world.handle(Input::Unusable("no inputs".into()));
         let reason = "no usable peers: no inputs".to_owned();
         let notice = Effect::Notice("all tests run on this machine: no inputs".into());
@@ -239,6 +259,8 @@ struct Model {
     peers: BTreeMap<usize, Is>,
     /// Number of dials of each peer since it last joined.
     failed: BTreeMap<usize, u32>,
+    /// When a peer that had joined last left.
+    last_left: Option<Instant>,
     none_left: bool,
     over: bool,
     /// The daemon has news of a peer.
@@ -266,7 +288,11 @@ impl Model {
                     assert_eq!(self.peers.insert(peer, Is::Pausing), Some(Is::Gone), "two pauses");
                     assert!((500..=15_000).contains(&pause.as_millis()));
                     let nobody = !self.peers.values().any(|is| *is == Is::Here);
-                    assert!(!(self.alone && nobody) || self.failed[&peer] <= MOST_DIALS_ALONE);
+                    let patient = match self.last_left {
+                        Some(then) => self.now < then + WAIT,
+                        None => self.failed[&peer] <= MOST_DIALS_ALONE,
+                    };
+                    assert!(!(self.alone && nobody) || patient);
                 }
                 Effect::Distrust { peer, .. } => {
                     assert!(matches!(self.peers[&peer], Is::Dialled | Is::Here));
@@ -315,6 +341,7 @@ impl Model {
                     self.peers.insert(peer, Is::Gone);
                 }
                 let (key, joined) = (answered.then(|| key(peer)), was == Some(Is::Here));
+                self.last_left = joined.then_some(self.now).or(self.last_left);
                 let reason = reason.then(|| "reset".to_owned());
                 let (comes_back, is_dismissed) = (again && reason.is_some(), reason.is_none());
                 self.handle(Input::Over { peer, key, reason, joined, again });
@@ -352,11 +379,11 @@ proptest! {
     fn peers_are_dialled_one_dial_at_a_time_and_only_on_news_after_they_were_given_up(
         count in 0..4_usize, alone in any::<bool>(), known in any::<bool>(), steps in steps(),
     ) {
-        let core = Core::new(alone);
+        let core = Core::new(alone, WAIT);
         let (peers, failed) = (BTreeMap::new(), BTreeMap::new());
         let now = Instant::now();
         let mut model =
-            Model { core, now, alone, peers, failed, none_left: false, over: false, news: false };
+            Model { core, now, alone, peers, failed, last_left: None, none_left: false, over: false, news: false };
         let peers = (0..count).map(|peer| target("peer", 0, known.then(|| key(peer)))).collect();
         model.handle(Input::Begin(peers));
         prop_assert_eq!(model.peers.len(), count, "not all are dialled");

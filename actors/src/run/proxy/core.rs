@@ -21,7 +21,7 @@ use flotilla_messages::{Outcome, TestCase};
 
 use super::stall::{Awaited, StallWatch};
 use super::wire_case::size;
-use crate::execution::executor::{ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
+use crate::execution::executor::{Death, ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
 use crate::net::link::{End, words_of_peer};
 
 /// Maximum number of answers from a peer about leases that it does not have. Some are honest: a withdrawal may cross a
@@ -189,12 +189,13 @@ impl Core {
             Input::Ended(end) => {
                 let firewall = || format!("; a firewall may be blocking TCP port {}", self.port);
                 let hint = if end.is_no_answer() { firewall() } else { String::new() };
-                self.over(format!("{end}{hint}"), may_come_back(&end), effects);
+                let death = matches!(end, End::Cut(_)).then_some(Death::Daemon);
+                self.end(death, format!("{end}{hint}"), may_come_back(&end), effects);
             }
-            Input::Trouble(reason) => self.over(reason, false, effects),
+            Input::Trouble(reason) => self.give_up(reason, effects),
             Input::Distrusted(reason) => {
                 effects.push(Effect::Send(WorkMessage::Done));
-                self.over(reason, false, effects);
+                self.give_up(reason, effects);
             }
             Input::Suspected(suspected) if self.state == ProxyState::Serving => {
                 effects.push(Effect::News(if suspected {
@@ -236,7 +237,7 @@ impl Core {
             ProxyState::Serving | ProxyState::Dialling | ProxyState::Stopped | ProxyState::Over => return,
         };
         if let Some(reason) = self.stall.tick(awaited) {
-            self.over(reason, false, effects);
+            self.give_up(reason, effects);
         }
     }
 
@@ -283,8 +284,11 @@ impl Core {
                     }
                 }
             }
+            (WorkMessage::JobDied { reason }, ProxyState::Serving) => {
+                self.end(Some(Death::JobHost), untrusted_text(reason, LONG), true, effects);
+            }
             (WorkMessage::Refused { reason }, _) => {
-                self.over(words_of_peer("it says", &untrusted_text(reason, LONG)), false, effects);
+                self.give_up(words_of_peer("it says", &untrusted_text(reason, LONG)), effects);
             }
             (message, state) => {
                 let what = kind(&message);
@@ -410,12 +414,16 @@ impl Core {
         effects.push(Effect::Over { reason: None, joined, again: false });
     }
 
-    fn over(&mut self, reason: String, again: bool, effects: &mut Vec<Effect>) {
+    fn give_up(&mut self, reason: String, effects: &mut Vec<Effect>) {
+        self.end(None, reason, false, effects);
+    }
+
+    fn end(&mut self, death: Option<Death>, reason: String, again: bool, effects: &mut Vec<Effect>) {
         let joined = self.state == ProxyState::Serving;
         self.state = ProxyState::Over;
         self.leases.clear();
         if joined {
-            effects.push(Effect::News(ExecutorEventKind::Lost { reason: reason.clone() }));
+            effects.push(Effect::News(ExecutorEventKind::end(death, reason.clone())));
         }
         effects.push(Effect::Over { reason: Some(reason), joined, again });
     }
@@ -428,7 +436,7 @@ impl Core {
     }
 
     fn violated(&mut self, how: &str, effects: &mut Vec<Effect>) {
-        self.over(format!("it violated the protocol: {how}"), false, effects);
+        self.give_up(format!("it violated the protocol: {how}"), effects);
     }
 }
 
@@ -501,6 +509,7 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Elsewhere { .. } => "Elsewhere",
         WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
+        WorkMessage::JobDied { .. } => "JobDied",
         WorkMessage::Refused { .. } => "Refused",
     }
 }

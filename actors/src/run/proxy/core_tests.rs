@@ -10,7 +10,7 @@ use flotilla_messages::{Captured, CaseId, Exit, Judgement, Memory, Outcome, Outp
 use proptest::prelude::*;
 
 use super::core::{Core, Effect, Input, PeerLimits};
-use crate::execution::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
+use crate::execution::executor::{Death, ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use crate::net::link::End;
 use crate::run::fake;
 
@@ -252,6 +252,21 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
 }
 
 #[test]
+fn neither_bye_nor_silence_is_a_death() {
+    let death = |input| match Bench::serving().take(input) {
+        [Effect::News(ExecutorEventKind::Died { death, .. }), Effect::Over { again: true, .. }] => {
+            Some(*death)
+        }
+        [Effect::News(ExecutorEventKind::Lost { .. }), Effect::Over { again: true, .. }] => None,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(death(Input::Ended(End::ByeByPeer("restart".into()))), None);
+    assert_eq!(death(Input::Ended(End::Silent(Duration::from_secs(10)))), None);
+    assert_eq!(death(Input::Ended(End::Cut("reset".into()))), Some(Death::Daemon));
+    assert_eq!(death(Input::Said(WorkMessage::JobDied { reason: "killed".into() })), Some(Death::JobHost));
+}
+
+#[test]
 fn a_peer_that_never_gets_ready_is_given_up_unless_inputs_flow() {
     let lasts = |ahead: Option<u16>, each: fn(u64) -> Input| {
         let mut bench = Bench::new();
@@ -317,6 +332,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => Just(WorkMessage::Want(vec![Digest::of(b"")])),
         1 => Just(WorkMessage::Pack(Pack { unpacked: 0, data: Vec::new() })),
         1 => Just(WorkMessage::Done),
+        1 => Just(WorkMessage::JobDied { reason: String::new() }),
         1 => Just(WorkMessage::Refused { reason: String::new() }),
     ];
     let step = prop_oneof![
@@ -372,7 +388,7 @@ proptest! {
                     Effect::Join { .. } => joined = true,
                     Effect::News(what) => {
                         prop_assert!(joined && !lost, "news of one the scheduler does not know: {what:?}");
-                        lost = matches!(what, ExecutorEventKind::Lost { .. });
+                        lost = matches!(what, ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. });
                     }
                     other => prop_assert!(!was_over, "after its end: {other:?}"),
                 }

@@ -119,6 +119,14 @@ impl Scheduler {
         self
     }
 
+    /// Sets how many isolated attempts a suspect gets. Call it before the actor starts, and after
+    /// [`Scheduler::with_policy`].
+    #[must_use]
+    pub fn with_infra_retries(mut self, retries: u32) -> Self {
+        self.core = self.core.with_infra_retries(retries);
+        self
+    }
+
     /// Sets whether tests start in the order in which they are found. Call it before the actor starts, and after
     /// [`Scheduler::with_policy`].
     #[must_use]

@@ -4,7 +4,9 @@
 //!
 //! A test that was found is in exactly one of these states: it waits; it is leased, perhaps to several executors; an
 //! unexpected result from a peer is held until this machine confirms it; it was unexpected and runs again; it has its
-//! verdict. Only a *live* lease counts. A withdrawn lease only takes up its executor's credit until it is answered.
+//! verdict; it was given up as an infrastructure error.
+//!
+//! Only a *live* lease counts. A withdrawn lease only takes up its executor's credit until it is answered.
 //!
 //! Each field of [`Core`] has a type that maintains its own invariants. Decisions that change several fields are made
 //! here and in this module's children; nothing else sees the fields.
@@ -111,6 +113,13 @@ impl Core {
         self
     }
 
+    /// Sets how many isolated attempts a suspect gets. Call it before the first input.
+    #[must_use]
+    pub fn with_infra_retries(mut self, retries: u32) -> Self {
+        self.strikes = Strikes::new(retries);
+        self
+    }
+
     /// Sets whether tests start in the order in which they are found (`--no-sorting`, `--shuffle`). Call it before the
     /// first input.
     #[must_use]
@@ -166,9 +175,9 @@ impl Core {
             && self.executors.iter().any(|(_, executor)| executor.has_credit())
     }
 
-    /// Whether [`Input::Tick`] is needed: there are several executors, or the run is being stopped.
+    /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may wait, or the run is being stopped.
     pub fn wants_ticks(&self) -> bool {
-        !self.over && (self.executors.len() > 1 || self.ending.has_begun())
+        !self.over && (self.executors.len() > 1 || self.refusals.waiting() > 0 || self.ending.has_begun())
     }
 
     /// Whether no more tests need to be found: the run stops, or is over.
@@ -281,7 +290,10 @@ impl Core {
                     executor.suspected = false;
                 }
             }
-            ExecutorEventKind::Lost { reason } => self.lost(now, executor, &reason, effects),
+            ExecutorEventKind::Lost { reason } => self.lost(now, executor, None, &reason, effects),
+            ExecutorEventKind::Died { death, reason } => {
+                self.lost(now, executor, Some(death), &reason, effects);
+            }
         }
     }
 
@@ -306,7 +318,8 @@ impl Core {
             LeaseResult::Withdrawn | LeaseResult::Unable { .. } if self.confirmations.has(leased.index) => {
                 self.release(leased.index, effects);
             }
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } if self.reruns.has(leased.index) => {
+            LeaseResult::Withdrawn if self.reruns.has(leased.index) => self.reruns.put_back(leased.index),
+            LeaseResult::Unable { .. } if self.reruns.has(leased.index) => {
                 self.end_reruns_of(leased.index, effects);
             }
             LeaseResult::Withdrawn | LeaseResult::Unable { .. } if self.ending.has_begun() => {}

@@ -22,6 +22,8 @@ pub(super) struct Executor {
     pub(super) suspected: bool,
     /// True if too many of its unexpected results are unconfirmed.
     pub(super) in_doubt: bool,
+    /// True while it has a suspect, and so gets nothing else.
+    pub(super) isolated: bool,
     /// Number of leases that it has not answered.
     pub(super) leased: usize,
     /// Number of these leases that are of heavy tests.
@@ -57,6 +59,7 @@ impl Executor {
             max_heavy: max_heavy.max(1),
             suspected: false,
             in_doubt: false,
+            isolated: false,
             leased: 0,
             heavy: 0,
             withdrawn: 0,
@@ -90,7 +93,7 @@ impl Executor {
 
     /// Whether it may get leases now.
     pub(super) fn has_credit(&self) -> bool {
-        self.is_usable() && self.leased < self.credit
+        self.is_usable() && !self.isolated && self.leased < self.credit
     }
 
     /// Whether it may get a test with this constraint now, besides what is leased. A lease counts until it is answered, as
@@ -140,6 +143,7 @@ impl Executor {
         self.heavy = self.heavy.saturating_sub(usize::from(heavy));
         self.running = self.running.saturating_sub(usize::from(started));
         self.withdrawn = self.withdrawn.saturating_sub(usize::from(withdrawn));
+        self.isolated &= self.leased > 0;
         self.answered += 1;
         // Only if more leases waited did it run as many as it could.
         self.answers_in_window += usize::from(more_waited);

@@ -212,11 +212,6 @@ impl Leases {
         let made = self.attempts.entry(index).or_default();
         *made = (*made).max(attempt);
     }
-
-    /// Returns the number of attempts at a test; 1 if it needed no second one.
-    pub(super) fn attempts(&self, index: Index) -> u32 {
-        self.attempts.get(&index).copied().unwrap_or(1)
-    }
 }
 
 #[cfg(test)]
@@ -279,6 +274,5 @@ mod tests {
         leases.count_attempt(3, 2);
         leases.count_attempt(3, 1);
         assert_eq!(leases.add(now, ALICE, 3, None).1, 3);
-        assert_eq!((leases.attempts(3), leases.attempts(4)), (2, 1));
     }
 }

@@ -24,7 +24,7 @@
 //! | `reruns` | the tests that run again |
 //! | `refusals` | which executors were unable to run which tests |
 //! | `unrun_verdicts` | verdicts without an executor's result that wait for their test cases |
-//! | `strikes` | tests that may have taken executors down |
+//! | `strikes` | tests that were running when executors died |
 //! | `failures` | how many tests have failed, and whether that ends the run |
 //! | `explanations`, `orders` | explanations and orders, collected during an input and sent at its end |
 //! | `ending` | whether and when the run was stopped |
@@ -65,4 +65,4 @@ pub use actor::{HowMany, Join, Rated, Rates, Scheduler, Stop};
 pub use core::Core;
 pub use effect::{CaseRead, Effect, Input, ReadCase};
 pub use lister::Listing;
-pub use policy::{AUTO_CONFIRMED, ConfirmFailures, FailureLimit, History, NoHistory, Reruns};
+pub use policy::{AUTO_CONFIRMED, ConfirmFailures, FailureLimit, History, INFRA_RETRIES, NoHistory, Reruns};

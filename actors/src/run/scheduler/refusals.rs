@@ -9,7 +9,7 @@ use crate::execution::executor::ExecutorId;
 #[derive(Default)]
 pub(super) struct Refusals {
     reasons: BTreeMap<Index, BTreeMap<ExecutorId, String>>,
-    /// Tests that wait for an executor that may run them, in the order in which they were refused.
+    /// Tests that wait for an executor that may run them, first come first. Suspects wait here too.
     waiting: VecDeque<Index>,
 }
 

@@ -99,6 +99,13 @@ impl RerunQueue {
         self.stop_waiting(index);
     }
 
+    /// Queues a test again whose attempt ended without a result.
+    pub(super) fn put_back(&mut self, index: Index) {
+        if self.tests.get_mut(&index).and_then(|failing| failing.lease.take()).is_some() {
+            self.to_run.push(index);
+        }
+    }
+
     fn stop_waiting(&mut self, index: Index) {
         if let Some(at) = self.to_run.iter().position(|&waits| waits == index) {
             self.to_run.remove(at);

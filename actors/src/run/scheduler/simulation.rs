@@ -16,7 +16,7 @@ use super::effect::{CaseRead, Effect, Input};
 use super::policy::{ConfirmFailures, FailureLimit, NoHistory, Reruns};
 use super::sweeps::FEW;
 use crate::execution::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseId, LeaseResult,
+    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseId, LeaseResult,
 };
 use crate::run::aggregator::AggregatorMsg;
 use crate::run::fake;
@@ -58,6 +58,7 @@ enum Step {
     },
     Lose {
         executor: usize,
+        death: Option<Death>,
     },
     Suspect {
         executor: usize,
@@ -88,12 +89,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         3 => (prop::collection::vec((prop::bool::weighted(0.2), group), 0..8), any::<bool>())
             .prop_map(|(tests, slow)| Step::Find { tests, slow }),
         1 => Just(Step::AllFound),
-        2 => (0..5_usize, 0..3_usize, prop::bool::weighted(0.2))
+        3 => (0..5_usize, 0..3_usize, prop::bool::weighted(0.2))
             .prop_map(|(credit, max_heavy, local)| Step::Join { credit, max_heavy, local }),
         1 => (any_index(), 0..5_usize).prop_map(|(executor, credit)| Step::Credit { executor, credit }),
         4 => any_index().prop_map(|lease| Step::Start { lease }),
         8 => (any_index(), how).prop_map(|(lease, how)| Step::Finish { lease, how }),
-        1 => any_index().prop_map(|executor| Step::Lose { executor }),
+        2 => (any_index(), prop::sample::select(vec![None, Some(Death::Daemon), Some(Death::JobHost)]))
+            .prop_map(|(executor, death)| Step::Lose { executor, death }),
         1 => any_index().prop_map(|executor| Step::Suspect { executor }),
         1 => any_index().prop_map(|executor| Step::Recover { executor }),
         1 => any_index().prop_map(|lease| Step::Late { lease }),
@@ -136,6 +138,8 @@ struct World {
     limit: FailureLimit,
     /// Number of verdicts that count towards the limit.
     failures: u64,
+    /// Number of infrastructure errors, which are among the `results`.
+    given_up: u64,
 }
 
 impl World {
@@ -159,6 +163,7 @@ impl World {
             unread: Vec::new(),
             limit,
             failures: 0,
+            given_up: 0,
         };
         world.join(2, 1, true);
         world
@@ -212,6 +217,10 @@ impl World {
                     let again = self.again.get(&test).copied().unwrap_or_default() as usize;
                     assert!(earlier.len() == again || earlier.len() + 1 == again, "an attempt is lost");
                     *self.results.entry(test).or_default() += 1;
+                }
+                Effect::Tell(AggregatorMsg::GivenUp(error)) => {
+                    self.given_up += 1;
+                    *self.results.entry(error.test).or_default() += 1;
                 }
                 Effect::ReadCase(test) => {
                     assert!(!of_withdrawn, "a result of a withdrawn lease counts");
@@ -331,13 +340,10 @@ impl World {
                     self.answer(of, how);
                 }
             }
-            Step::Lose { executor } => {
+            Step::Lose { executor, death } => {
                 if let Some(executor) = self.pick_executor(executor) {
                     self.remove(executor);
-                    self.handle(Input::from_executor(
-                        executor,
-                        ExecutorEventKind::Lost { reason: "lost".into() },
-                    ));
+                    self.handle(Input::from_executor(executor, ExecutorEventKind::end(death, "lost".into())));
                 }
             }
             Step::Suspect { executor } => {
@@ -473,6 +479,27 @@ proptest! {
         }
         world.finish_alone();
         prop_assert_eq!((world.over, world.results.len() as u64), (Some(0), world.known));
+    }
+
+    #[test]
+    fn without_local_jobs_every_test_gets_one_result_or_one_infrastructure_error(
+        steps in steps(), reruns in reruns(), retries in 0..3_u32,
+    ) {
+        let mut world = World::new(ConfirmFailures::Auto, reruns, FailureLimit::default());
+        world.core = world.core.with_infra_retries(retries);
+        world.handle(Input::from_executor(STEADY, ExecutorEventKind::Ready { credit: 0 }));
+        for step in steps {
+            world.step(step);
+        }
+        while world.executors.len() > 1 {
+            world.step(Step::Lose { executor: 0, death: Some(Death::JobHost) });
+        }
+        world.join(2, 1, false);
+        for _ in 0..20 {
+            world.step(Step::Wait { millis: 10_000 });
+            world.finish();
+        }
+        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
     }
 
     #[test]

@@ -2,14 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_messages::{CaseId, Outcome, Place};
+use flotilla_messages::CaseId;
 
 /// A verdict that waits for its test case.
 pub(super) struct Unrun {
-    pub(super) outcome: Outcome,
     pub(super) reason: String,
-    /// Where the test was leased last.
-    pub(super) place: Place,
     /// The number of the test's last attempt, from 1.
     pub(super) attempt: u32,
 }

@@ -112,13 +112,17 @@ impl Core {
             if self.reruns_are_urgent() && self.run_again(now, id) {
                 continue;
             }
-            let Some(index) = self.next_refused(id).or_else(|| self.next_waiting(id)) else {
+            let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {
                 // Reruns start only when no other test waits.
                 if self.run_again(now, id) {
                     continue;
                 }
                 return;
             };
+            if !self.may_risk(now, id, index) {
+                self.refusals.wait(index);
+                continue;
+            }
             let lease = self.lease(now, id, index);
             self.placed(lease, Core::why_next);
         }
@@ -155,9 +159,13 @@ impl Core {
         true
     }
 
-    /// Takes out the next test that another executor was unable to run, if this one may run it.
-    fn next_refused(&mut self, executor: ExecutorId) -> Option<Index> {
-        let may = |index: Index| self.is_allowed(executor, index) && !self.was_unable_to(executor, index);
+    /// Takes out the next test that not every executor may run, if this one may run it.
+    fn next_refused(&mut self, now: Instant, executor: ExecutorId) -> Option<Index> {
+        let may = |index: Index| {
+            self.is_allowed(executor, index)
+                && !self.was_unable_to(executor, index)
+                && self.may_risk(now, executor, index)
+        };
         let index = self.refusals.first(may)?;
         self.refusals.leased(index);
         Some(index)
@@ -167,7 +175,9 @@ impl Core {
     pub(super) fn lease(&mut self, now: Instant, id: ExecutorId, index: Index) -> LeaseId {
         let constraint = self.table.constraint(index);
         let (lease, attempt) = self.leases.add(now, id, index, constraint.group);
+        let isolated = self.needs_isolation(id, index);
         if let Some(executor) = self.executors.get_mut(id) {
+            executor.isolated = isolated && executor.leased == 0;
             executor.leases(now, constraint.heavy);
         }
         let urgent = !constraint.is_none() && !self.table.keeps_order();
@@ -175,7 +185,7 @@ impl Core {
         lease
     }
 
-    /// Whether this test must not go to this executor: peers were lost with it, and this machine can run it.
+    /// Whether this test must not go to this executor: it was late on a peer, and this machine can run it.
     pub(super) fn is_kept_from(&self, executor: ExecutorId, index: Index) -> bool {
         self.strikes.is_kept_local(index) && !self.executors.is_local(executor) && self.executors.has_local()
     }

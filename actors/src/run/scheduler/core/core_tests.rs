@@ -9,6 +9,8 @@ use crate::run::scheduler::CaseRead;
 
 #[path = "group_tests.rs"]
 mod groups;
+#[path = "loss_tests.rs"]
+mod losses;
 #[path = "timing_tests.rs"]
 mod timing;
 
@@ -158,107 +160,6 @@ fn the_running_tests_of_a_lost_peer_leave_it_before_its_loss_is_reported() {
     let notice = "lost peer7: gone; its 2 tests will run elsewhere".to_owned();
     let left = Effect::Tell(AggregatorMsg::Left { test: CaseId(1), runs_on: None });
     assert_eq!(handled(&mut core, lost)[..2], [left, Effect::notice(notice)]);
-}
-
-#[test]
-fn a_test_that_took_down_two_executors_is_a_crash_and_the_bystanders_are_not() {
-    let mut core = Core::default();
-    join(&mut core, HERE, 0);
-    handled(&mut core, found(&[1, 2]));
-    handled(&mut core, Input::AllFound);
-    let mut crashed = Vec::new();
-    for round in 1..=2 {
-        let executor = ExecutorId(round);
-        let given = leases(&join(&mut core, executor, 2));
-        let killer = given.iter().find(|(_, test, _)| *test == 1).unwrap().0;
-        handled(&mut core, started(executor, killer));
-        crashed = handled(
-            &mut core,
-            Input::from_executor(executor, ExecutorEventKind::Lost { reason: format!("end {round}") }),
-        );
-    }
-    let reason = "took down 2 executors: end 1; end 2".to_owned();
-    assert_eq!(unrun(&mut core, crashed), (1, Outcome::Crash, reason, Place::Local, 2));
-    let ready = Input::from_executor(HERE, ExecutorEventKind::Ready { credit: 2 });
-    assert_eq!(leases(&handled(&mut core, ready)), [(5, 2, 3)]);
-}
-
-/// Regression: when the runner's network cable was unplugged, a late test that ran on two peers was blamed for the loss
-/// of both.
-#[test]
-fn a_test_is_not_blamed_for_peers_that_go_together() {
-    let start = Instant::now();
-    let step = |core: &mut Core, seconds: u64, input: Input| {
-        let mut effects = Vec::new();
-        core.handle(start + Duration::from_secs(seconds), input, &mut effects);
-        effects
-    };
-    let join = |core: &mut Core, executor, seconds| {
-        let place = Place::Peer(format!("peer{executor}"));
-        let executor = ExecutorId(executor);
-        step(core, seconds, Input::Joined { executor, place, credit: 1, max_heavy: 1 })
-    };
-    for (apart, blamed) in [(1, false), (60, true)] {
-        let mut core = Core::new(ConfirmFailures::Off, Box::new(NoHistory));
-        step(&mut core, 0, Input::Joined { executor: HERE, place: Place::Local, credit: 0, max_heavy: 1 });
-        step(&mut core, 0, found(&[1]));
-        step(&mut core, 0, Input::AllFound);
-        assert_eq!(leases(&join(&mut core, 1, 0)), [(1, 1, 1)]);
-        step(&mut core, 0, started(ExecutorId(1), 1));
-        // The test is late, so another executor gets a copy.
-        join(&mut core, 2, 0);
-        let copied = step(&mut core, 100, Input::from_executor(ExecutorId(1), ExecutorEventKind::Suspected));
-        assert_eq!(leases(&copied), [(2, 1, 2)]);
-        step(&mut core, 100, started(ExecutorId(2), 2));
-        let lost =
-            |executor| Input::from_executor(executor, ExecutorEventKind::Lost { reason: "silent".into() });
-        step(&mut core, 110, lost(ExecutorId(1)));
-        let effects = step(&mut core, 110 + apart, lost(ExecutorId(2)));
-        assert_eq!(effects.iter().any(|effect| matches!(effect, Effect::ReadCase(_))), blamed, "{effects:?}");
-        if !blamed {
-            let ready =
-                step(&mut core, 120, Input::from_executor(HERE, ExecutorEventKind::Ready { credit: 1 }));
-            assert_eq!(leases(&ready).len(), 1);
-        }
-    }
-}
-
-/// Regression: on an unstable network, a long test counted as a CRASH that took down two machines.
-#[test]
-fn a_test_that_peers_were_lost_with_runs_here_if_any_do() {
-    let mut core = Core::new(ConfirmFailures::Off, Box::new(NoHistory));
-    join(&mut core, HERE, 0);
-    handled(&mut core, found(&[1]));
-    handled(&mut core, Input::AllFound);
-    for (executor, lease) in [(ExecutorId(1), 1), (ExecutorId(2), 2)] {
-        assert_eq!(leases(&peer(&mut core, executor, 1)), [(lease, 1, lease as u32)]);
-        handled(&mut core, started(executor, lease));
-        if lease == 2 {
-            // These executors are idle.
-            handled(&mut core, Input::from_executor(HERE, ExecutorEventKind::Ready { credit: 1 }));
-            peer(&mut core, ExecutorId(3), 1);
-        }
-        let effects = handled(
-            &mut core,
-            Input::from_executor(executor, ExecutorEventKind::Lost { reason: "silent".into() }),
-        );
-        let here = Effect::Assign {
-            executor: HERE,
-            leases: vec![Lease { id: LeaseId(3), test: CaseId(1), attempt: 3, urgent: false }],
-        };
-        assert_eq!(effects.contains(&here), lease == 2, "{effects:?}");
-    }
-    let effects = handled(&mut core, finish(3));
-    assert!(
-        matches!(
-            effects.first(),
-            Some(Effect::Tell(AggregatorMsg::Verdict {
-                attempt: Attempt { place: Place::Local, number: 3, .. },
-                ..
-            }))
-        ),
-        "{effects:?}"
-    );
 }
 
 #[test]
@@ -514,18 +415,7 @@ fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
 }
 
 #[test]
-fn a_test_that_nobody_can_run_fails_with_the_reasons() {
-    let (alice, mut core) = (ExecutorId(6), Core::default());
-    peer(&mut core, alice, 1);
-    handled(&mut core, found(&[1]));
-    peer(&mut core, BOB, 1);
-    assert_eq!(leases(&handled(&mut core, unable(alice, 1))), [(2, 1, 2)]);
-    handled(&mut core, Input::AllFound);
-    let effects = handled(&mut core, unable(BOB, 2));
-    let (reason, place) =
-        ("cannot run the test: peer6: no memory; peer7: no memory", Place::Peer("peer6".into()));
-    assert_eq!(unrun(&mut core, effects), (1, Outcome::Fail, reason.to_owned(), place, 2));
-    // A test that this machine cannot run fails, as it would without peers.
+fn a_test_that_this_machine_cannot_run_fails_with_the_reason() {
     let mut core = Core::default();
     join(&mut core, HERE, 1);
     handled(&mut core, found(&[2]));

@@ -2,16 +2,17 @@
 
 use std::time::Instant;
 
-use flotilla_messages::{Outcome, Place, Why};
+use flotilla_messages::{InfraError, Place, Why};
 
 use super::Core;
-use crate::execution::executor::ExecutorId;
+use crate::execution::executor::{Death, ExecutorId};
 use crate::run::aggregator::AggregatorMsg;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::executor::Executor;
 use crate::run::scheduler::explanations::taken_back;
 use crate::run::scheduler::leases::Leased;
-use crate::run::scheduler::unrun_verdicts::Unrun;
+use crate::run::scheduler::strikes::Incident;
+use crate::run::scheduler::table::Index;
 
 impl Core {
     /// Removes an executor. Returns it, and its live leases, oldest first; a flag is true if the lease's test now has
@@ -45,17 +46,20 @@ impl Core {
         }
     }
 
+    /// Gives the tests of an executor to others. Without a `death`, the loss says nothing about them.
     pub(super) fn lost(
         &mut self,
         now: Instant,
         executor: ExecutorId,
+        death: Option<Death>,
         reason: &str,
         effects: &mut Vec<Effect>,
     ) {
         let (Some(gone), had) = self.remove(executor) else { return };
-        // Only a running test can have taken the executor down. If none is known to have run, any of them may have done
-        // so.
-        let none_started = !had.iter().any(|(leased, _)| leased.started.is_some());
+        if let Some(death) = death {
+            let (place, running) = (&gone.place, running(&gone, &had));
+            self.strikes.add(now, Incident { death, place, reason, running, isolated: gone.isolated });
+        }
         let mut moved = 0;
         // Last first, since each is put at the front of the queue.
         for (leased, alone) in had.into_iter().rev() {
@@ -70,16 +74,13 @@ impl Core {
                 // test's.
             } else if self.confirmations.has(index) {
                 self.release(index, effects);
-            } else if self.reruns.has(index) {
+            } else if self.reruns.has(index) && self.strikes.is_suspect(index) {
                 self.end_reruns_of(index, effects);
-            } else if self.ending.has_begun() {
-                // The test stays without a verdict.
-            } else if (leased.started.is_some() || none_started)
-                && self.strikes.add(now, &leased, reason)
-                && alone
-            {
-                moved += u32::from(self.struck_out(&leased, &gone.place, effects));
-            } else if alone {
+            } else if self.reruns.has(index) {
+                moved += 1;
+                self.leases.count_attempt(index, leased.attempt);
+                self.reruns.put_back(index);
+            } else if alone && !self.ending.has_begun() && !self.give_up_suspect(index, effects) {
                 moved += 1;
                 let why = || Why::Lost { at: gone.place.clone(), reason: reason.to_owned() };
                 self.explanations.set_reason(index, why);
@@ -87,6 +88,9 @@ impl Core {
             }
         }
         self.release_unconfirmable(effects);
+        if self.executors.is_empty() {
+            self.end_reruns(effects);
+        }
         if let Place::Peer(peer) = &gone.place
             && !self.ending.has_begun()
         {
@@ -100,20 +104,51 @@ impl Core {
         self.last_lost = Some(reason.to_owned());
     }
 
-    /// Handles a test that has enough strikes. If this machine runs tests and the lost executor was a peer, the test
-    /// runs once more, on this machine, and this returns true: an unstable network looks the same, and without peers
-    /// the test would have run here at once. Otherwise it is a CRASH.
-    fn struck_out(&mut self, leased: &Leased, place: &Place, effects: &mut Vec<Effect>) -> bool {
-        if *place != Place::Local && self.executors.has_local() {
-            self.leases.count_attempt(leased.index, leased.attempt);
-            self.strikes.keep_local(leased.index);
-            self.refusals.wait(leased.index);
+    /// Whether this executor may run this test now, as far as the test's strikes are concerned.
+    ///
+    /// This machine runs suspects like any test, as it would without peers. A peer runs them last, one at a time.
+    pub(super) fn may_risk(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
+        if !self.needs_isolation(id, index) {
             return true;
         }
-        let reasons = self.strikes.take_reasons(leased.index);
-        let reason = format!("took down {} executors: {}", reasons.len(), reasons.join("; "));
-        let unrun = Unrun { outcome: Outcome::Crash, reason, place: place.clone(), attempt: leased.attempt };
-        self.fails_unrun(leased.index, unrun, effects);
-        false
+        let is_untried = |(id, executor): (ExecutorId, &Executor)| {
+            executor.is_usable()
+                && !self.strikes.died_on(index, &executor.place)
+                && !self.was_unable_to(id, index)
+        };
+        let Some(executor) = self.executors.get(id).filter(|executor| executor.leased == 0) else {
+            return false;
+        };
+        self.table.waiting() == 0
+            && self.strikes.is_due(now, index)
+            && (is_untried((id, executor)) || !self.executors.iter().any(is_untried))
     }
+
+    /// Whether this executor may run nothing beside this test.
+    pub(super) fn needs_isolation(&self, id: ExecutorId, index: Index) -> bool {
+        self.strikes.is_suspect(index) && !self.executors.is_local(id)
+    }
+
+    /// Gives up a test that is neither queued nor leased, if it is a suspect that nobody is left to try. Returns whether
+    /// it did.
+    pub(super) fn give_up_suspect(&self, index: Index, effects: &mut Vec<Effect>) -> bool {
+        let reason = self.strikes.exhausted(index).filter(|_| !self.executors.has_local());
+        let Some(reason) = reason else { return false };
+        effects.push(self.given_up(index, reason));
+        true
+    }
+
+    /// Returns the report of a test that stays without a verdict.
+    pub(super) fn given_up(&self, index: Index, reason: String) -> Effect {
+        Effect::Tell(AggregatorMsg::GivenUp(InfraError { test: self.table.id(index), reason }))
+    }
+}
+
+/// Returns the tests that an executor was running. Starts are reported with a delay, so the first leases fill the job
+/// slots that seem to be free.
+fn running(executor: &Executor, had: &[(Leased, bool)]) -> Vec<Index> {
+    let (started, waiting): (Vec<&Leased>, _) =
+        had.iter().map(|(leased, _)| leased).partition(|leased| leased.started.is_some());
+    let count = started.len().max(executor.slots());
+    started.into_iter().chain(waiting).take(count).map(|leased| leased.index).collect()
 }

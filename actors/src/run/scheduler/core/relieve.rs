@@ -212,6 +212,6 @@ impl Core {
     }
 
     fn may_run(&self, id: ExecutorId, index: Index) -> bool {
-        self.is_allowed(id, index) && !self.was_unable_to(id, index)
+        self.is_allowed(id, index) && !self.was_unable_to(id, index) && !self.needs_isolation(id, index)
     }
 }

@@ -311,13 +311,15 @@ fn peers_alone_try_at_another_place_if_there_is_one() {
 }
 
 #[test]
-fn an_attempt_that_is_lost_leaves_the_one_before() {
+fn an_attempt_that_is_lost_is_repeated_while_any_executor_is_left() {
     let mut world = World::new(times(2), ConfirmFailures::Auto);
     world.join(ALICE, 1);
     world.find(1..=1);
     world.fails(ALICE);
     world.join(BOB, 0);
     world.handle(Input::from_executor(ALICE, ExecutorEventKind::Lost { reason: "gone".into() }));
+    assert_eq!((world.verdicts().len(), world.core.reruns.waiting()), (0, 1));
+    world.handle(Input::from_executor(BOB, ExecutorEventKind::Lost { reason: "gone".into() }));
     assert_eq!(world.verdicts(), [(1, false, 0)]);
 }
 

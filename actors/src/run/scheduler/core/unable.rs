@@ -1,6 +1,7 @@
-//! Tests that an executor cannot run. Another executor tries, and if none can run the test, it fails.
+//! Tests that an executor cannot run. Another executor tries, and a test that no peer can run is an infrastructure
+//! error.
 
-use flotilla_messages::{Outcome, Place, Why};
+use flotilla_messages::{Place, Why};
 
 use super::Core;
 use crate::execution::executor::ExecutorId;
@@ -29,7 +30,7 @@ impl Core {
                 self.leases.count_attempt(leased.index, leased.attempt);
                 return;
             }
-            let unrun = unable(&[reason], Place::Local, leased.attempt);
+            let unrun = Unrun { reason: format!("cannot run the test: {reason}"), attempt: leased.attempt };
             self.fails_unrun(leased.index, unrun, effects);
             return;
         };
@@ -54,7 +55,7 @@ impl Core {
         self.refusals.has(index, executor) || self.is_kept_from(executor, index)
     }
 
-    /// Fails the tests that all executors were unable to run, once nothing else is left. Until then, another executor
+    /// Gives up the tests that all peers were unable to run, once nothing else is left. Until then, another executor
     /// may join.
     pub(super) fn give_up_refused(&mut self, effects: &mut Vec<Effect>) {
         let busy =
@@ -63,23 +64,17 @@ impl Core {
             return;
         }
         for index in self.refusals.take_waiting() {
-            if self.executors.iter().any(|(executor, _)| !self.refusals.has(index, executor)) {
-                self.refusals.wait(index);
+            if self.give_up_suspect(index, effects) {
                 continue;
             }
-            let reasons: Vec<&str> = self.refusals.reasons(index).map(|(_, reason)| reason).collect();
-            let first = self.refusals.reasons(index).next();
-            let place = first.map_or(Place::Local, |(executor, _)| self.executors.place(executor));
-            let unrun = unable(&reasons, place, self.leases.attempts(index));
-            self.fails_unrun(index, unrun, effects);
+            let mut peers = self.executors.iter().filter(|(_, executor)| !executor.is_local()).peekable();
+            let all_tried = peers.peek().is_some() && peers.all(|(peer, _)| self.refusals.has(index, peer));
+            if all_tried && !self.executors.has_local() {
+                let reasons: Vec<&str> = self.refusals.reasons(index).map(|(_, reason)| reason).collect();
+                effects.push(self.given_up(index, format!("no peer can run it: {}", reasons.join("; "))));
+            } else {
+                self.refusals.wait(index);
+            }
         }
     }
-}
-
-/// Creates the verdict on a test that this machine, or every peer, is unable to run. `reasons` of peers contain their
-/// names.
-fn unable<T: AsRef<str>>(reasons: &[T], place: Place, attempt: u32) -> Unrun {
-    let reasons: Vec<&str> = reasons.iter().map(AsRef::as_ref).collect();
-    let reason = format!("cannot run the test: {}", reasons.join("; "));
-    Unrun { outcome: Outcome::Fail, reason, place, attempt }
 }

@@ -1,4 +1,4 @@
-//! Verdicts that no executor gives: the test took executors down, or no executor can run it.
+//! Verdicts that no executor gives: this machine cannot run the test.
 //!
 //! A report contains the test's name, which is part of the test case, and making a test case reads files. So the
 //! verdict waits until the case was read on another thread ([`Effect::ReadCase`]), and the end of the run waits for the
@@ -6,7 +6,7 @@
 
 use std::time::Instant;
 
-use flotilla_messages::Times;
+use flotilla_messages::{Outcome, Place, Times};
 
 use super::Core;
 use crate::execution::executor::{Failed, LeaseResult};
@@ -27,18 +27,17 @@ impl Core {
 
     /// Gives the verdict after the test case was read, or could not be read.
     pub(super) fn case_read(&mut self, CaseRead { test, case }: CaseRead, effects: &mut Vec<Effect>) {
-        let Some(Unrun { outcome, reason, place, attempt }) = self.unrun.take(test) else { return };
-        let mut failed = match case {
+        let Some(Unrun { reason, attempt }) = self.unrun.take(test) else { return };
+        let failed = match case {
             Ok(case) => Failed::of(*case, reason),
             Err(Some(unrunnable)) => {
                 let (name, id) = (unrunnable.name, unrunnable.id);
-                Failed { name, id, case: None, outcome, reason }
+                Failed { name, id, case: None, outcome: Outcome::Fail, reason }
             }
             Err(None) => Failed::nameless(test, reason),
         };
-        failed.outcome = outcome;
         let ending = LeaseResult::Failed(Box::new(failed));
-        let attempt = Attempt { ending, place, number: attempt, times: Times::default() };
+        let attempt = Attempt { ending, place: Place::Local, number: attempt, times: Times::default() };
         self.give_verdict(test, attempt, Vec::new(), None, effects);
     }
 

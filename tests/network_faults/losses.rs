@@ -1,0 +1,86 @@
+//! Runs without local jobs that lose all their peers, twice.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use crate::bridge::Host;
+use crate::fleet::Fleet;
+use crate::run::Run;
+use crate::trees::Known;
+
+fn kill_and_start(peers: &[Host]) {
+    peers.iter().for_each(|peer| peer.machine.send(Signal::KILL));
+    peers.iter().for_each(Host::start_again);
+}
+
+/// Regression: tests were "CRASH: took down 2 executors".
+#[test]
+fn tests_pass_although_all_peers_are_killed_twice() {
+    let Some(fleet) = Fleet::start() else { return };
+    let known = Known::of(8, "sleep 3");
+    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
+    for joined in [" joined (", " joined again ("] {
+        run.reaches(|run| run.seen.iter().filter(|line| line.contains(joined)).count() >= fleet.peers.len());
+        kill_and_start(&fleet.peers);
+    }
+    run.end().is_right(&known);
+}
+
+/// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are the measured scene.
+#[test]
+#[ignore = "takes five minutes: .ci/full"]
+fn long_tests_pass_whatever_happens_to_all_peers() {
+    type Fault = fn(&Fleet);
+    const FAULTS: [(&str, Fault); 6] = [
+        ("none", |_| {}),
+        ("restart", |fleet| {
+            fleet.peers.iter().for_each(|peer| drop(peer.done(&["restart", "--allow-root"])));
+        }),
+        ("restart --now", |fleet| {
+            fleet.peers.iter().for_each(|peer| drop(peer.done(&["restart", "--now", "--allow-root"])));
+        }),
+        ("kill -9 of all", |fleet| kill_and_start(&fleet.peers)),
+        ("rolling kill -9", |fleet| {
+            for peer in fleet.peers.chunks(1) {
+                kill_and_start(peer);
+                sleep(Duration::from_secs(1));
+            }
+        }),
+        ("cable out for 12 s", |fleet| {
+            fleet.bridge.plug(&fleet.own.name, false);
+            sleep(Duration::from_secs(12));
+            fleet.bridge.plug(&fleet.own.name, true);
+        }),
+    ];
+    std::thread::scope(|scope| {
+        for (name, fault) in FAULTS {
+            scope.spawn(move || {
+                let Some(fleet) = Fleet::start() else { return };
+                let times: Vec<_> = (0..5).map(|_| timed(&fleet, fault)).collect();
+                println!("{name}: {times:.1?}");
+            });
+        }
+    });
+}
+
+/// Returns the time of a run with a fault 2 s after its start, and another 2 s after the end of that one.
+fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> Duration {
+    fleet.peers.iter().for_each(|peer| fleet.until_usable(peer));
+    let known = Known::of(12, "sleep 8");
+    let begun = Instant::now();
+    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
+    run.amid(&fleet.all(), 0);
+    std::thread::scope(|scope| {
+        let ended = scope.spawn(|| {
+            run.end().is_right(&known);
+            begun.elapsed()
+        });
+        for _ in 0..2 {
+            sleep(Duration::from_secs(2));
+            fault(fleet);
+        }
+        ended.join().unwrap()
+    })
+}
