@@ -11,6 +11,7 @@ mod client;
 mod confined;
 mod crowd;
 mod defects;
+mod disks;
 mod engines;
 mod equality;
 mod harness;

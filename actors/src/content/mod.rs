@@ -6,6 +6,7 @@
 //! | [`blobs`] | the store in which a peer keeps blobs |
 //! | [`workspace`] | the directory that a peer lays out for a run |
 //! | [`engine`] | what an engine needs from a machine, and what a machine provides |
+//! | `damage` | how damage on a disk shows |
 //! | `sealed` | files that can be regenerated: read if intact, otherwise ignored |
 //!
 //! Threads: this module has none. Hashing and laying out use rayon's threads; callers must be on threads that may
@@ -15,6 +16,7 @@
 //! complete before it gets its name.
 
 pub mod blobs;
+mod damage;
 pub mod engine;
 pub mod inputs;
 mod sealed;

@@ -55,8 +55,6 @@ struct HeldUnit {
     /// The size of the file in bytes.
     size: u64,
     used: i64,
-    /// True if the content has been verified since the store was opened.
-    verified: bool,
     /// True if the file's mtime is older than `used`.
     touched: bool,
     /// The blobs stored in this unit.
@@ -112,7 +110,6 @@ impl BlobLedger {
         size: u64,
         blobs: impl IntoIterator<Item = (Digest, u64)>,
         used: i64,
-        verified: bool,
     ) -> bool {
         if self.held.contains_key(&unit) {
             return true;
@@ -130,7 +127,7 @@ impl BlobLedger {
         let pinned = new.iter().filter(|digest| self.pinned.contains_key(digest)).count();
         // A pack holds far fewer blobs than that.
         let pinned = u32::try_from(pinned).unwrap_or(u32::MAX);
-        self.held.insert(unit, HeldUnit { size, used, verified, touched: false, blobs: new.into(), pinned });
+        self.held.insert(unit, HeldUnit { size, used, touched: false, blobs: new.into(), pinned });
         self.taken += room(size);
         if pinned == 0 {
             self.evictable.insert((used, unit));
@@ -154,18 +151,6 @@ impl BlobLedger {
     /// Returns the place of a blob, if it is held.
     pub fn home(&self, digest: &Digest) -> Option<BlobPlace> {
         self.homes.get(digest).copied()
-    }
-
-    /// Whether a unit has been verified since the store was opened.
-    pub fn is_verified(&self, unit: Unit) -> bool {
-        self.held.get(&unit).is_some_and(|held| held.verified)
-    }
-
-    /// Records that a unit has been verified.
-    pub fn verified(&mut self, unit: Unit) {
-        if let Some(held) = self.held.get_mut(&unit) {
-            held.verified = true;
-        }
     }
 
     /// Records that a blob is used now. Returns whether it is held.
@@ -291,7 +276,7 @@ mod tests {
     fn add(ledger: &mut BlobLedger, number: u8, now: i64) -> Vec<Unit> {
         let evicted = ledger.promise(1).unwrap();
         ledger.release(1);
-        ledger.insert(blob(number), 1, [(digest(number), 1)], now, true);
+        ledger.insert(blob(number), 1, [(digest(number), 1)], now);
         evicted
     }
 
@@ -324,8 +309,8 @@ mod tests {
         let mut ledger = ledger(2);
         let pack = Unit::Pack(digest(99));
         let pin = ledger.pin([digest(3)]);
-        assert!(ledger.insert(pack, BLOCK, (1..=3).map(|number| (digest(number), 7)), 1, true));
-        assert!(!ledger.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9, true), "nothing new in it");
+        assert!(ledger.insert(pack, BLOCK, (1..=3).map(|number| (digest(number), 7)), 1));
+        assert!(!ledger.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9), "nothing new in it");
         assert_eq!((ledger.len(), ledger.used()), (3, BLOCK));
         assert_eq!(ledger.home(&digest(2)), Some(BlobPlace { unit: pack, size: 7 }));
         assert_eq!(ledger.promise(2 * BLOCK), Err(Pinned(BLOCK)));
@@ -410,7 +395,7 @@ mod tests {
                     Step::Arrive(number, blobs) => if let Some(size) = promised.pop() {
                         ledger.release(size);
                         let homes = ledger.homes.clone();
-                        let new = ledger.insert(unit(number), size, blobs.iter().map(|blob| (digest(*blob), 1)), now, false);
+                        let new = ledger.insert(unit(number), size, blobs.iter().map(|blob| (digest(*blob), 1)), now);
                         let any = blobs.iter().any(|blob| !homes.contains_key(&digest(*blob)));
                         prop_assert_eq!(new, before.contains_key(&unit(number)) || any);
                     },

@@ -14,18 +14,20 @@
 //! file for each small blob, is used as it is.)
 //!
 //! A file gets its name only after all blobs in it have been verified against their digests. Nothing is synced to disk,
-//! so a power failure may leave a named file empty or torn. Therefore a pack is verified whenever it is read, and a
-//! large blob when it is first used after each start. This also finds damage by a failing disk or a careless user.
+//! so a power failure may leave a named file empty or torn. Therefore packs and large blobs are verified whenever they
+//! are read, even if only their length is wrong. This also finds damage by a failing disk or a careless user.
 //! Damaged files are removed, and their blobs are requested again.
 //!
 //! | file | holds |
 //! |---|---|
 //! | `store` | [`BlobStore`] |
+//! | `files` | the names of files, and how they are written and found |
 //! | `packed` | a pack as a file |
 //! | `ledger` | the pure core: what is held, what is pinned, what must be evicted |
 //! | `error` | [`BlobError`], and whose [`Fault`] it is |
 
 mod error;
+mod files;
 mod ledger;
 mod packed;
 mod store;

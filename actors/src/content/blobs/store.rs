@@ -3,9 +3,9 @@
 use crate::kit::unix_nanos;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::inputs::{Digest, Hasher, Pack, PackPart, Unpacked};
@@ -13,11 +13,12 @@ use rayon::prelude::*;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT};
 
 use super::error::BlobError;
+use super::files::{Incoming, Indexed, PACKS, SECOND, index, is_intact, make_directory, packs, path};
 use super::ledger::{BlobLedger, BlobPlace, PinId, Pinned, Unit};
-use super::packed::{self, BlobList, Body};
+use super::packed::{self, Body};
+use crate::content::damage::is_damage;
 
 const INCOMING: &str = "incoming";
-const PACKS: &str = "packs";
 /// The maximum number of incomplete blobs of one owner. Packs arrive one after the other, so one would be enough.
 const MOST_BEGUN: usize = 4;
 /// The number of packs to keep unpacked in memory, the most recently used ones: directories are close together in a few
@@ -65,13 +66,11 @@ pub struct PackName(Digest);
 pub enum Located {
     /// In a file of its own.
     File {
-        /// The file. It must only be read, never written or linked to.
+        /// The file. It must only be read, never written or linked to. The reader verifies it, and calls
+        /// [`damaged`](BlobStore::damaged) if it does not match its digest.
         path: PathBuf,
         /// The blob's size in bytes.
         size: u64,
-        /// True if its bytes are known to match its digest. If not, the reader compares them, and calls
-        /// [`verified`](BlobStore::verified) or [`damaged`](BlobStore::damaged).
-        verified: bool,
     },
     /// In a pack with other blobs; [`body`](BlobStore::body) returns its bytes.
     Packed {
@@ -139,12 +138,12 @@ impl BlobStore {
         let found: Vec<_> =
             (0..=u8::MAX).into_par_iter().map(|first| index(&dir, first)).collect::<Result<_, _>>()?;
         for (digest, size, used) in found.into_iter().flatten() {
-            ledger.insert(Unit::Blob(digest), size, [(digest, size)], used, false);
+            ledger.insert(Unit::Blob(digest), size, [(digest, size)], used);
         }
         make_directory(&dir.join(PACKS))?;
         for Indexed { path, name, size, used, list } in packs(&dir.join(PACKS))? {
             let unit = Unit::Pack(name);
-            let of_use = list.is_some_and(|list| ledger.insert(unit, size, list, used, false));
+            let of_use = list.is_some_and(|list| ledger.insert(unit, size, list, used));
             if !of_use {
                 log::warn!("removing {}, which is damaged or unusable", path.display());
                 fs::remove_file(&path).map_err(BlobError::io("remove", &path))?;
@@ -199,7 +198,7 @@ impl BlobStore {
         let unit = Unit::Pack(name);
         self.keep(unit, &bytes)?;
         let blobs = unpacked.parts().map(|part| (part.digest, part.total));
-        self.ledger.insert(unit, bytes.len() as u64, blobs, unix_nanos(), true);
+        self.ledger.insert(unit, bytes.len() as u64, blobs, unix_nanos());
         Ok(())
     }
 
@@ -207,7 +206,7 @@ impl BlobStore {
     fn keep_blob(&mut self, part: PackPart<'_>) -> Result<(), BlobError> {
         let unit = Unit::Blob(part.digest);
         self.keep(unit, part.bytes)?;
-        self.ledger.insert(unit, part.total, [(part.digest, part.total)], unix_nanos(), true);
+        self.ledger.insert(unit, part.total, [(part.digest, part.total)], unix_nanos());
         Ok(())
     }
 
@@ -235,28 +234,27 @@ impl BlobStore {
     /// # Errors
     /// An error of the system.
     pub fn read(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, BlobError> {
-        let (path, size, verified) = match self.locate(digest) {
+        let (path, size) = match self.locate(digest) {
             None => return Ok(None),
             Some(Located::Packed { pack, .. }) => {
                 let body = self.body(pack)?;
                 return Ok(body.and_then(|body| body.get(digest).map(<[u8]>::to_vec)));
             }
-            Some(Located::File { path, size, verified }) => (path, size, verified),
+            Some(Located::File { path, size }) => (path, size),
         };
         let mut bytes = Vec::new();
         match File::open(&path).and_then(|file| file.take(size.saturating_add(1)).read_to_end(&mut bytes)) {
             Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Err(error) if is_damage(&error) => {
                 self.damaged(digest);
                 return Ok(None);
             }
             Err(error) => return Err(BlobError::io("read", path)(error)),
         }
-        if !verified && Digest::of(&bytes) != *digest {
+        if Digest::of(&bytes) != *digest {
             self.damaged(digest);
             return Ok(None);
         }
-        self.verified(digest);
         Ok(Some(bytes))
     }
 
@@ -274,7 +272,7 @@ impl BlobStore {
         }
         let path = path(&self.dir, Unit::Pack(pack.0));
         let loaded = match File::open(&path).and_then(|mut file| packed::load(&mut file, &pack.0)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(error) if !is_damage(&error) => {
                 return Err(BlobError::io("read", path)(error));
             }
             loaded => loaded.ok().flatten(),
@@ -301,6 +299,10 @@ impl BlobStore {
         let mut bytes = vec![0; most.min(usize::try_from(left).unwrap_or(most))];
         match File::open(&path).and_then(|file| file.read_exact_at(&mut bytes, offset)) {
             Ok(()) => Ok(Some(Piece { bytes, total })),
+            Err(error) if is_damage(&error) => {
+                self.damaged(digest);
+                Ok(None)
+            }
             Err(error) => Err(BlobError::io("read", path)(error)),
         }
     }
@@ -316,16 +318,26 @@ impl BlobStore {
         self.ledger.touch(digest, unix_nanos());
         Some(match unit {
             Unit::Pack(name) => Located::Packed { pack: PackName(name), size },
-            Unit::Blob(_) => {
-                let verified = self.ledger.is_verified(unit);
-                Located::File { path: path(&self.dir, unit), size, verified }
-            }
+            Unit::Blob(_) => Located::File { path: path(&self.dir, unit), size },
         })
     }
 
-    /// Records that a [located](Self::locate) blob matches its digest.
-    pub fn verified(&mut self, digest: &Digest) {
-        self.ledger.verified(Unit::Blob(*digest));
+    /// Reads the file of a blob, and returns whether it is intact. If not, the blob is [missing](Self::missing) from
+    /// then on.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub fn check(&mut self, digest: &Digest) -> Result<bool, BlobError> {
+        let Some(BlobPlace { unit, size, .. }) = self.ledger.home(digest) else { return Ok(false) };
+        let path = path(&self.dir, unit);
+        // The size of a large blob is that of its file at the start, which may have been repaired since.
+        let has_size = || unit != Unit::Blob(*digest) || path.metadata().is_ok_and(|meta| meta.len() == size);
+        match is_intact(&self.dir, unit) {
+            Ok(true) if has_size() => return Ok(true),
+            Err(error) if !is_damage(&error) => return Err(BlobError::io("read", path)(error)),
+            _ => self.discard(unit),
+        }
+        Ok(false)
     }
 
     /// Records that a [located](Self::locate) blob is gone or does not match its digest. It is [missing](Self::missing)
@@ -430,7 +442,7 @@ impl BlobStore {
         self.ledger.release(total);
         let unit = Unit::Blob(digest);
         begun.incoming.keep(&path(&self.dir, unit))?;
-        self.ledger.insert(unit, total, [(digest, total)], unix_nanos(), true);
+        self.ledger.insert(unit, total, [(digest, total)], unix_nanos());
         Ok(())
     }
 
@@ -479,122 +491,3 @@ impl Drop for BlobStore {
         let _ = self.lock.unlock(); // Closing is not enough: a child that is being spawned has the file open, too.
     }
 }
-
-/// A file without its final name. It is removed when dropped, unless it is kept.
-#[derive(Debug)]
-struct Incoming {
-    file: File,
-    path: PathBuf,
-    kept: bool,
-}
-
-impl Incoming {
-    fn create(path: PathBuf) -> Result<Self, BlobError> {
-        // Nobody may write to a blob, not even its owner by mistake.
-        let opened = OpenOptions::new().write(true).create_new(true).mode(0o400).open(&path);
-        let file = opened.map_err(BlobError::io("write", &path))?;
-        Ok(Self { file, path, kept: false })
-    }
-
-    fn write(&mut self, bytes: &[u8]) -> Result<(), BlobError> {
-        self.file.write_all(bytes).map_err(BlobError::io("write", &self.path))
-    }
-
-    fn keep(mut self, path: &Path) -> Result<(), BlobError> {
-        let mut renamed = fs::rename(&self.path, path);
-        if let (Err(error), Some(parent)) = (&renamed, path.parent())
-            && error.kind() == io::ErrorKind::NotFound
-        {
-            make_directory(parent)?;
-            renamed = fs::rename(&self.path, path);
-        }
-        self.kept = renamed.is_ok();
-        renamed.map_err(BlobError::io("write", path))
-    }
-}
-
-impl Drop for Incoming {
-    fn drop(&mut self) {
-        if !self.kept {
-            // If the file stays, the next start removes it.
-            let _ = fs::remove_file(&self.path);
-        }
-    }
-}
-
-fn path(dir: &Path, unit: Unit) -> PathBuf {
-    match unit {
-        Unit::Pack(name) => dir.join(PACKS).join(name.to_string()),
-        Unit::Blob(digest) => {
-            let text = digest.to_string();
-            let (first, rest) = text.split_at(2);
-            dir.join(first).join(rest)
-        }
-    }
-}
-
-/// A pack file that was found at the start.
-struct Indexed {
-    path: PathBuf,
-    name: Digest,
-    size: u64,
-    used: i64,
-    /// The blobs in the pack; `None` if it is damaged.
-    list: Option<BlobList>,
-}
-
-/// Finds the packs in a directory and reads their lists. Damage to the data after a list is found when the pack is
-/// read.
-fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(dir).map_err(BlobError::io("read", dir))? {
-        let path = entry.map_err(BlobError::io("read", dir))?.path();
-        match path.file_name().and_then(|name| name.to_str()?.parse::<Digest>().ok()) {
-            Some(name) => found.push((path, name)),
-            None => log::warn!("ignoring {}, which is not a pack", path.display()),
-        }
-    }
-    let index = |(path, name): (PathBuf, Digest)| {
-        let io = |error| BlobError::io("read", &path)(error);
-        let mut file = File::open(&path).map_err(io)?;
-        let meta = file.metadata().map_err(io)?;
-        let list = packed::list(&mut file).map_err(io)?;
-        Ok(Indexed { size: meta.size(), used: mtime(&meta), path, name, list })
-    };
-    found.into_par_iter().map(index).collect()
-}
-
-fn mtime(meta: &fs::Metadata) -> i64 {
-    meta.mtime().saturating_mul(SECOND).saturating_add(meta.mtime_nsec())
-}
-
-/// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of last use.
-fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, BlobError> {
-    let first = format!("{first:02x}");
-    let dir = dir.join(&first);
-    let entries = match fs::read_dir(&dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(BlobError::io("read", &dir))?,
-    };
-    let mut blobs = Vec::new();
-    for entry in entries {
-        let entry = entry.map_err(BlobError::io("read", &dir))?;
-        let name = entry.file_name();
-        let digest = name.to_str().and_then(|rest| format!("{first}{rest}").parse().ok());
-        let meta = entry.metadata().map_err(BlobError::io("read", entry.path()))?;
-        match digest {
-            Some(digest) if meta.is_file() => {
-                blobs.push((digest, meta.size(), mtime(&meta)));
-            }
-            _ => log::warn!("ignoring {}, which is not a blob", entry.path().display()),
-        }
-    }
-    Ok(blobs)
-}
-
-fn make_directory(path: &Path) -> Result<(), BlobError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(BlobError::io("create the directory", path))
-}
-
-const SECOND: i64 = 1_000_000_000;

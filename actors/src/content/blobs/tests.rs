@@ -46,10 +46,6 @@ fn packs(dir: &Path) -> Vec<PathBuf> {
     fs::read_dir(dir.join("packs")).unwrap().map(|entry| entry.unwrap().path()).collect()
 }
 
-fn is_verified(store: &mut BlobStore, digest: &Digest) -> bool {
-    matches!(store.locate(digest), Some(Located::File { verified: true, .. }))
-}
-
 /// Splits a blob into two pieces.
 fn halves(bytes: &[u8]) -> [PackPart<'_>; 2] {
     let (front, back) = bytes.split_at(bytes.len() / 2);
@@ -202,14 +198,12 @@ fn a_blob_damaged_on_disk_is_detected_on_first_use_after_a_restart() {
         fs::write(path, bytes).unwrap();
     }
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    assert!(!is_verified(&mut store, &torn));
     fs::remove_file(file(dir.path(), &gone)).unwrap();
     for digest in [torn, empty, gone] {
         assert_eq!(store.read(&digest).unwrap(), None);
         assert_eq!(store.missing([digest]), [digest], "it is asked for again");
     }
     put_large(&mut store, b"torn");
-    assert!(is_verified(&mut store, &torn));
     assert_eq!(store.read(&torn).unwrap().as_deref(), Some(&b"torn"[..]));
 }
 

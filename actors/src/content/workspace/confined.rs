@@ -53,6 +53,19 @@ pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> 
     Ok(at)
 }
 
+/// Like [`open_path`], but changes no permissions, so that tests may be running.
+pub(super) fn peek_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
+    let top = fs::openat(root, c".", OPEN_DIRECTORY, Mode::empty())?;
+    let mut names = path.split(|byte| *byte == b'/').filter(|name| !name.is_empty());
+    names.try_fold(top, |at, name| fs::openat(at, name, OPEN_DIRECTORY, Mode::empty()))
+}
+
+/// Opens a file for reading, without waiting if it is a pipe.
+pub(super) fn open_file(directory: impl AsFd, name: &[u8]) -> Result<File, Errno> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    fs::openat(directory, name, flags, Mode::empty()).map(File::from)
+}
+
 /// Gives a directory the permission bits [`DIRECTORY_MODE`], unless it has them.
 pub(super) fn set_directory_mode(directory: impl AsFd) -> Result<(), Errno> {
     if fs::fstat(&directory)?.st_mode & 0o7777 == DIRECTORY_MODE {

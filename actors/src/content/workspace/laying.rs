@@ -9,9 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flotilla_messages::inputs::{
-    Digest, DirectoryEntry, EntryKind, Hasher, Survey, SurveyedDirectory, Unpacked,
-};
+use flotilla_messages::inputs::{Digest, DirectoryEntry, EntryKind, Survey, SurveyedDirectory, Unpacked};
 use rayon::prelude::*;
 use rustix::io::Errno;
 
@@ -19,8 +17,8 @@ use super::confined::{self, Trash, enter, put_link};
 use super::error::WorkspaceError;
 use super::state::{FileTable, Files, KeptFile};
 use crate::content::blobs::{BlobStore, Located, PackName};
+use crate::content::damage::{copy_and_digest, digest_of, is_damage};
 
-const BUFFER: usize = 128 << 10;
 /// The number of files of one directory that a thread writes at a time.
 const AT_A_TIME: usize = 16;
 
@@ -74,11 +72,8 @@ struct FileToWrite<'a> {
 enum FileContent<'a> {
     /// The content, whose digest has been verified.
     Bytes(&'a [u8]),
-    Blob {
-        path: &'a Path,
-        size: u64,
-        verified: bool,
-    },
+    /// A file of the store, which may be damaged.
+    Blob { path: &'a Path, size: u64 },
 }
 
 /// The result of writing a file.
@@ -159,14 +154,18 @@ impl Laying {
                 continue;
             };
             let actual = located.size();
-            for claimed in spots.iter().filter_map(|spot| size(self.entry(*spot)?)) {
-                if claimed != actual {
+            let mut claims = spots.iter().filter_map(|spot| size(self.entry(*spot)?));
+            if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
+                // Either the tree lies or the file is damaged. A lie must not cost other clients their blob.
+                if store.check(digest)? {
                     return Err(WorkspaceError::Size { digest: *digest, claimed, actual });
                 }
+                missing.push(*digest);
+                continue;
             }
             match located {
                 Located::Packed { pack, .. } => packs.entry(pack).or_default().push(*digest),
-                Located::File { path, size, verified } => files.push((*digest, path, size, verified)),
+                Located::File { path, size } => files.push((*digest, path, size)),
             }
         }
         if !missing.is_empty() {
@@ -179,21 +178,17 @@ impl Laying {
             self.write_all(digests.iter().filter_map(|digest| Some((*digest, blob(digest)?))))?;
         }
         let mut jobs = Vec::new();
-        for (digest, path, size, verified) in &files {
-            let content = FileContent::Blob { path, size: *size, verified: *verified };
+        for (digest, path, size) in &files {
+            let content = FileContent::Blob { path, size: *size };
             let spots = self.wanted.remove(digest).unwrap_or_default();
             jobs.extend(spots.into_iter().map(|spot| FileToWrite { spot, digest: *digest, content }));
         }
-        let damaged = self.write(jobs)?;
-        for (digest, ..) in &files {
-            if damaged.contains(digest) {
-                store.damaged(digest);
-                missing.push(*digest);
-            } else {
-                store.verified(digest);
-            }
+        for digest in self.write(jobs)? {
+            store.damaged(&digest);
+            missing.push(digest);
         }
         missing.sort_unstable();
+        missing.dedup();
         Ok(missing)
     }
 
@@ -306,11 +301,10 @@ impl Laying {
         let place = jobs.first().and_then(|job| self.tree.directories.get(job.spot.directory));
         let directory =
             place.ok_or(Errno::NOENT).and_then(|place| confined::open_path(&self.root, &place.path));
-        let mut buffer = Vec::new();
-        let mut write = |job: &FileToWrite<'j>| -> io::Result<Written> {
+        let write = |job: &FileToWrite<'j>| -> io::Result<Written> {
             let directory = directory.as_ref().map_err(|error| *error)?;
             let entry = self.entry(job.spot).ok_or(Errno::NOENT)?;
-            write_file(directory, entry, job, &mut buffer, &self.share_blocks, self.owner)
+            write_file(directory, entry, job, &self.share_blocks, self.owner)
         };
         let write = |job: &FileToWrite<'j>| {
             let written = write(job).map_err(|error| {
@@ -348,7 +342,6 @@ fn write_file(
     directory: &OwnedFd,
     entry: &DirectoryEntry,
     job: &FileToWrite<'_>,
-    buffer: &mut Vec<u8>,
     share_blocks: &AtomicBool,
     owner: Option<u32>,
 ) -> io::Result<Written> {
@@ -359,48 +352,30 @@ fn write_file(
         let stamp = confined::finish(file, executable)?;
         Ok(Written::Done(KeptFile { digest: job.digest, executable, stamp }))
     };
-    let (path, size, verified) = match job.content {
+    let (path, size) = match job.content {
         FileContent::Bytes(bytes) => {
             let mut file = confined::create(directory, name, executable)?;
             file.write_all(bytes)?;
             return done(&file);
         }
-        FileContent::Blob { path, size, verified } => (path, size, verified),
+        FileContent::Blob { path, size } => (path, size),
     };
-    let mut blob = match File::open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Written::Damaged),
+    let blob = match File::open(path) {
+        Err(error) if is_damage(&error) => return Ok(Written::Damaged),
         blob => blob?,
     };
-    let mut file = confined::create(directory, name, executable)?;
-    // A blob that has not been verified must be read anyway, so it is copied and verified in one pass.
-    let shared = verified && share_blocks.load(Ordering::Relaxed) && {
-        let shared = rustix::fs::ioctl_ficlone(&file, &blob).is_ok();
-        if !shared {
-            share_blocks.store(false, Ordering::Relaxed);
-        }
-        shared
+    let file = confined::create(directory, name, executable)?;
+    // One byte more shows that the file is too long.
+    let bytes = (&blob).take(size.saturating_add(1));
+    let read = if share_blocks.load(Ordering::Relaxed) && rustix::fs::ioctl_ficlone(&file, &blob).is_ok() {
+        digest_of(bytes)
+    } else {
+        share_blocks.store(false, Ordering::Relaxed);
+        copy_and_digest(bytes, &file)?
     };
-    if !shared {
-        buffer.resize(BUFFER, 0);
-        let mut hasher = (!verified).then(Hasher::new);
-        let mut left = size;
-        while left > 0 {
-            let count = match blob.read(buffer) {
-                Ok(0) => return Ok(Written::Damaged),
-                Ok(count) => count,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(error),
-            };
-            let bytes = &buffer[..count];
-            if let Some(hasher) = &mut hasher {
-                hasher.update(bytes);
-            }
-            file.write_all(bytes)?;
-            left = left.saturating_sub(count as u64);
-        }
-        if hasher.is_some_and(|hasher| hasher.digest() != job.digest) {
-            return Ok(Written::Damaged);
-        }
+    match read {
+        Ok(digest) if digest == job.digest => done(&file),
+        Err(error) if !is_damage(&error) => Err(error),
+        _ => Ok(Written::Damaged),
     }
-    done(&file)
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/root     what the tests see
 //! DIR/state    what was laid out there, with the stamps by which changes are detected
+//! DIR/suspect  exists if the next update must read all files
 //! DIR/trash    what is being removed
 //! DIR/lock     held while the workspace is open
 //! ```
@@ -21,12 +22,16 @@
 //! **A power failure** can leave a file empty behind an unchanged stamp, since nothing is synced. So the state is valid
 //! only in the boot in which it was written. After a reboot, everything is laid out again.
 //!
+//! **A failing disk** can change a file behind its stamp at any time. Reading everything for each job would delay its
+//! first test, so that is done only for a [suspected](Workspace::suspect) workspace.
+//!
 //! Everything here blocks and must not be called on the thread of an arbiter.
 //!
 //! | file | holds |
 //! |---|---|
 //! | `update` | [`Workspace`]: its directory and its state |
 //! | `laying` | [`Laying`]: finds the differences and corrects them as blobs arrive |
+//! | `recheck` | finds damage that stamps do not show |
 //! | `state` | the state file |
 //! | `confined` | access to directories and files by descriptors, never through a link |
 //! | `error` | [`WorkspaceError`] |
@@ -34,6 +39,7 @@
 mod confined;
 mod error;
 mod laying;
+mod recheck;
 mod state;
 #[cfg(test)]
 mod tests;

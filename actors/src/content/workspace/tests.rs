@@ -417,6 +417,7 @@ fn a_size_that_is_not_the_blobs_is_refused() {
     };
     let error = peer.update_to(root).unwrap_err();
     assert!(matches!(error, WorkspaceError::Size { claimed: 0, actual: 6, .. }), "{error}");
+    assert_eq!(peer.store.missing([digest]), [], "a lie removes nothing");
     assert_eq!(error.fault(), crate::content::blobs::Fault::Sender);
 }
 

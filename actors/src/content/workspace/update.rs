@@ -1,6 +1,7 @@
 //! A workspace's directory, and how it is changed to match a tree.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -13,11 +14,15 @@ use rustix::io::Errno;
 use super::confined::{self, Trash};
 use super::error::WorkspaceError;
 use super::laying::{Laying, Updated};
+use super::recheck::drop_damaged;
 use super::state::{FileTable, Files, boot_id};
 use crate::content::blobs::BlobStore;
 
 /// How many times, a millisecond apart, the clock of files is read. Its steps are 1 to 10 ms long.
 const CLOCK_CHECKS: u32 = 50;
+
+/// The file that exists while a workspace is [suspected](Workspace::suspect).
+const SUSPECT: &str = "suspect";
 
 /// A directory for one client's tree.
 #[derive(Debug)]
@@ -73,6 +78,21 @@ impl Workspace {
         fs::symlink_metadata(dir.join("lock")).and_then(|meta| meta.modified()).ok()
     }
 
+    /// Makes the next update of the workspace with this [root](Self::root) read all files instead of believing their
+    /// stamps. The workspace may be open, in any process.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub fn suspect(root: &Path) -> Result<(), WorkspaceError> {
+        let path = root.with_file_name(SUSPECT);
+        match File::create_new(&path) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                Err(WorkspaceError::io("write", &path)(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the directory in which the tests run.
     pub fn root(&self) -> &Path {
         &self.root_path
@@ -110,7 +130,18 @@ impl Workspace {
         let mut trash = self.trash()?;
         let root = confined::enter(&self.dir, b"root", &mut trash)
             .map_err(WorkspaceError::io("open", &self.root_path))?;
-        Laying::begin(tree, root, self.root_path.clone(), trash, &self.state, self.owner)
+        let mark = self.path.join(SUSPECT);
+        let is_suspect = mark.symlink_metadata().is_ok();
+        if is_suspect && let damaged @ [first, ..] = &drop_damaged(&root, &mut self.state)[..] {
+            let (count, root) = (damaged.len(), self.root_path.display());
+            log::warn!("damaged files in {root} will be written again: {count}, such as {first:?}");
+        }
+        let laying = Laying::begin(tree, root, self.root_path.clone(), trash, &self.state, self.owner)?;
+        if is_suspect {
+            // The damaged files are gone now. If the mark stays, the others are only read once more.
+            let _ = fs::remove_file(mark);
+        }
+        Ok(laying)
     }
 
     /// Writes the files that were not [taken](Laying::take) yet from the store, and saves the state of the workspace.

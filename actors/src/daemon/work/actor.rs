@@ -20,8 +20,10 @@ use super::fetch::{Dialler, FetchRequest, Fetcher, StopFetch};
 use super::input_store::{CleanUp, InputStore, Laid, LayOut, Put, StoreError, SurveyInputs};
 use super::job::{Place, host_setup};
 use super::messages::{FetchEnded, SessionEvent};
+use super::mishaps::Mishaps;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
+use super::upkeep::SuspectWorkspace;
 use crate::execution::confine::Confinement;
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::execution::job_host::{HostOwner, JobHost};
@@ -81,6 +83,7 @@ pub struct WorkSession {
     /// Completes when the latest pack that was sent to the store is stored.
     storing: Option<oneshot::Receiver<()>>,
     job: Option<JobHost>,
+    mishaps: Mishaps,
     /// The actors that fetch blobs from other peers.
     fetchers: Vec<Addr<Fetcher>>,
     /// True once the cleanup has begun.
@@ -109,6 +112,7 @@ impl WorkSession {
             arriving: None,
             storing: None,
             job: None,
+            mishaps: Mishaps::default(),
             fetchers: Vec::new(),
             ending: false,
             ended: false,
@@ -192,6 +196,7 @@ impl WorkSession {
         let SessionDeps { settings, jobs, confinement, .. } = &self.deps;
         let (Some(packet), Ok(confinement)) = (&self.packet, confinement) else { return };
         let setup = host_setup(run, packet, place, settings, *jobs, confinement.clone());
+        self.mishaps = Mishaps::of(&place.root);
         let session = context.address();
         let owner =
             HostOwner::of(move |kind| session.do_send(ExecutorEvent { executor: ExecutorId(0), kind }));
@@ -213,6 +218,9 @@ impl WorkSession {
             return;
         }
         self.ending = true;
+        if let Some(root) = self.mishaps.suspect() {
+            self.deps.inputs.do_send(SuspectWorkspace(root));
+        }
         let job = self.job.take();
         let inputs = self.deps.inputs.clone();
         let cleaned = async move {
@@ -373,6 +381,7 @@ impl Handler<ExecutorEvent> for WorkSession {
     type Result = ();
 
     fn handle(&mut self, ExecutorEvent { kind: what, .. }: ExecutorEvent, context: &mut Self::Context) {
+        self.mishaps.note(&what);
         let input = match what {
             ExecutorEventKind::Started { lease, name, .. } => Input::Started { lease: lease.0, name },
             // Only proxies emit this event.

@@ -31,6 +31,8 @@
 //! | `referrals` | how often a client may send this machine to other peers for blobs |
 //! | `fetch` | large blobs from peer to peer |
 //! | `input_store` | the inputs on disk, on a separate thread |
+//! | `upkeep` | orders to the input store that belong to no job |
+//! | `mishaps` | what has gone wrong in a job |
 //! | `job` | how jobs are confined, and the setup of a job's host |
 //! | `settings` | [`WorkSettings`] |
 
@@ -41,6 +43,7 @@ mod handler;
 mod input_store;
 mod job;
 mod messages;
+mod mishaps;
 mod pace;
 mod patience;
 mod queue;
@@ -49,6 +52,7 @@ mod session;
 #[cfg(test)]
 mod session_tests;
 mod settings;
+mod upkeep;
 
 pub use fetch::Dialler;
 pub use handler::{Claimed, CountClients, StopWork, WorkDependencies, WorkHandler};

@@ -1,0 +1,148 @@
+//! The files of a store: their names, and how they are written and found.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::inputs::Digest;
+use rayon::prelude::*;
+
+use super::error::BlobError;
+use super::ledger::Unit;
+use super::packed::{self, BlobList};
+use crate::content::damage::{digest_of, is_damage};
+
+/// The directory of packs.
+pub(super) const PACKS: &str = "packs";
+/// A second in nanoseconds.
+pub(super) const SECOND: i64 = 1_000_000_000;
+
+/// A file without its final name. It is removed when dropped, unless it is kept.
+#[derive(Debug)]
+pub(super) struct Incoming {
+    file: File,
+    path: PathBuf,
+    kept: bool,
+}
+
+impl Incoming {
+    pub fn create(path: PathBuf) -> Result<Self, BlobError> {
+        // Nobody may write to a blob, not even its owner by mistake.
+        let opened = OpenOptions::new().write(true).create_new(true).mode(0o400).open(&path);
+        let file = opened.map_err(BlobError::io("write", &path))?;
+        Ok(Self { file, path, kept: false })
+    }
+
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), BlobError> {
+        self.file.write_all(bytes).map_err(BlobError::io("write", &self.path))
+    }
+
+    pub fn keep(mut self, path: &Path) -> Result<(), BlobError> {
+        let mut renamed = fs::rename(&self.path, path);
+        if let (Err(error), Some(parent)) = (&renamed, path.parent())
+            && error.kind() == io::ErrorKind::NotFound
+        {
+            make_directory(parent)?;
+            renamed = fs::rename(&self.path, path);
+        }
+        self.kept = renamed.is_ok();
+        renamed.map_err(BlobError::io("write", path))
+    }
+}
+
+impl Drop for Incoming {
+    fn drop(&mut self) {
+        if !self.kept {
+            // If the file stays, the next start removes it.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+pub(super) fn path(dir: &Path, unit: Unit) -> PathBuf {
+    match unit {
+        Unit::Pack(name) => dir.join(PACKS).join(name.to_string()),
+        Unit::Blob(digest) => {
+            let text = digest.to_string();
+            let (first, rest) = text.split_at(2);
+            dir.join(first).join(rest)
+        }
+    }
+}
+
+/// A pack file that was found at the start.
+pub(super) struct Indexed {
+    pub path: PathBuf,
+    pub name: Digest,
+    pub size: u64,
+    pub used: i64,
+    /// The blobs in the pack; `None` if it is damaged.
+    pub list: Option<BlobList>,
+}
+
+/// Finds the packs in a directory and reads their lists. Damage to the data after a list is found when the pack is
+/// read.
+pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(dir).map_err(BlobError::io("read", dir))? {
+        let path = entry.map_err(BlobError::io("read", dir))?.path();
+        match path.file_name().and_then(|name| name.to_str()?.parse::<Digest>().ok()) {
+            Some(name) => found.push((path, name)),
+            None => log::warn!("ignoring {}, which is not a pack", path.display()),
+        }
+    }
+    let index = |(path, name): (PathBuf, Digest)| {
+        let io = |error| BlobError::io("read", &path)(error);
+        let mut file = File::open(&path).map_err(io)?;
+        let meta = file.metadata().map_err(io)?;
+        let list = match packed::list(&mut file) {
+            Err(error) if is_damage(&error) => None,
+            list => list.map_err(io)?,
+        };
+        Ok(Indexed { size: meta.size(), used: mtime(&meta), path, name, list })
+    };
+    found.into_par_iter().map(index).collect()
+}
+
+fn mtime(meta: &fs::Metadata) -> i64 {
+    meta.mtime().saturating_mul(SECOND).saturating_add(meta.mtime_nsec())
+}
+
+/// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of last use.
+pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, BlobError> {
+    let first = format!("{first:02x}");
+    let dir = dir.join(&first);
+    let entries = match fs::read_dir(&dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(BlobError::io("read", &dir))?,
+    };
+    let mut blobs = Vec::new();
+    for entry in entries {
+        let entry = entry.map_err(BlobError::io("read", &dir))?;
+        let name = entry.file_name();
+        let digest = name.to_str().and_then(|rest| format!("{first}{rest}").parse().ok());
+        let meta = entry.metadata().map_err(BlobError::io("read", entry.path()))?;
+        match digest {
+            Some(digest) if meta.is_file() => {
+                blobs.push((digest, meta.size(), mtime(&meta)));
+            }
+            _ => log::warn!("ignoring {}, which is not a blob", entry.path().display()),
+        }
+    }
+    Ok(blobs)
+}
+
+pub(super) fn make_directory(path: &Path) -> Result<(), BlobError> {
+    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+    made.map_err(BlobError::io("create the directory", path))
+}
+
+/// Reads the whole file of a unit, and returns whether it matches its name.
+pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
+    let mut file = File::open(path(dir, unit))?;
+    Ok(match unit {
+        Unit::Blob(digest) => digest_of(&file)? == digest,
+        Unit::Pack(name) => packed::load(&mut file, &name)?.is_some(),
+    })
+}

@@ -1,0 +1,196 @@
+//! Damage on a peer's disk heals in the next run.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::Outcome;
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
+
+use crate::blobs::noise;
+use crate::client::{Client, Files, lease};
+use crate::harness::{Cluster, Polls};
+
+/// More than a pack holds.
+const LARGE: usize = 1_100_000;
+
+type Damage = fn(&mut Vec<u8>);
+/// The length was written, but not the last bytes.
+const TORN: Damage = |bytes| bytes.iter_mut().rev().take(32).for_each(|byte| *byte = 0);
+const CUT: Damage = |bytes| bytes.truncate(bytes.len() / 2);
+const FLIPPED: Damage = |bytes| *bytes.last_mut().unwrap() ^= 1;
+
+/// Changes a file in place.
+fn spoil(path: &Path, damage: Damage) {
+    let (mut bytes, mode) = (fs::read(path).unwrap(), path.metadata().unwrap().permissions());
+    damage(&mut bytes);
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+    fs::write(path, bytes).unwrap();
+    fs::set_permissions(path, mode).unwrap();
+}
+
+/// A peer that has run a client's test once.
+struct Used {
+    cluster: Cluster,
+    files: Files,
+}
+
+impl Used {
+    async fn new() -> Self {
+        let mut cluster = Cluster::new(2);
+        cluster.up(0).await;
+        cluster.approve(0, 1).await;
+        let files = Files::new(&[("look", "cksum large small | cmp - sums")]);
+        fs::write(files.root().join("large"), noise(LARGE)).unwrap();
+        fs::write(files.root().join("small"), noise(2000)).unwrap();
+        let sums =
+            std::process::Command::new("cksum").args(["large", "small"]).current_dir(files.root()).output();
+        fs::write(files.root().join("sums"), sums.unwrap().stdout).unwrap();
+        let used = Self { cluster, files };
+        assert_eq!(used.run().await.0, Outcome::Pass);
+        used
+    }
+
+    /// Runs the test, and waits for the end of the job. Returns the outcome, and the number of blobs that were sent.
+    async fn run(&self) -> (Outcome, usize) {
+        let (peers, address) = (&self.cluster.peers, self.cluster.daemon(0).addresses().work);
+        let mut client = Client::connect(peers[1].identity(), peers[0].fingerprint, address).await.unwrap();
+        client.ready(&self.files).await;
+        client.say(WorkMessage::Assign(vec![lease(1, "look")]));
+        let endings = client.endings(1).await;
+        let RemoteEnding::Judged(run) = &endings[&1] else { panic!("{endings:?}") };
+        let wanted = client.wanted;
+        client.done().await;
+        let (mut local, mut polls) = (self.cluster.client(0).await, Polls::new());
+        while local.overview().await.unwrap().load.waiting > 0 {
+            assert!(polls.next().await, "the job does not end");
+        }
+        (run.judgement.outcome, wanted)
+    }
+
+    async fn restart(&mut self) {
+        self.cluster.down(0).await;
+        self.cluster.up(0).await;
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.cluster.peers[0].home().path().join(path)
+    }
+
+    fn workspace(&self, path: &str) -> PathBuf {
+        self.path(&format!("work/{}/{path}", self.cluster.peers[1].fingerprint))
+    }
+
+    fn blob(&self) -> PathBuf {
+        let name = Digest::of(&noise(LARGE)).to_string();
+        self.path(&format!("blobs/{}/{}", &name[..2], &name[2..]))
+    }
+
+    fn packs(&self) -> Vec<PathBuf> {
+        fs::read_dir(self.path("blobs/packs")).unwrap().map(|entry| entry.unwrap().path()).collect()
+    }
+
+    /// Damages a file of the workspace as a disk does: its stamp still matches the state.
+    fn spoil_unseen(&self, name: &str, damage: Damage) {
+        let path = self.workspace("root").join(name);
+        let stamp = || {
+            let meta = path.metadata().unwrap();
+            let times = [(meta.mtime(), meta.mtime_nsec()), (meta.ctime(), meta.ctime_nsec())];
+            let [mtime, ctime] =
+                times.map(|(seconds, rest)| (seconds * 1_000_000_000 + rest).cast_unsigned());
+            [meta.ino(), meta.size(), mtime, ctime].map(u64::to_be_bytes).concat()
+        };
+        let before = stamp();
+        spoil(&path, damage);
+        let mut state = fs::read(self.workspace("state")).unwrap();
+        state.truncate(state.len() - Digest::SIZE);
+        let at = state.windows(before.len()).position(|bytes| bytes == before).unwrap();
+        state[at..at + before.len()].copy_from_slice(&stamp());
+        state.extend(Digest::of(&state).0);
+        fs::write(self.workspace("state"), state).unwrap();
+    }
+}
+
+/// Regression: a cut blob made the peer refuse the tree for ever, and damage after the first check was used.
+async fn heals_in_the_store(damage: Damage) {
+    let mut used = Used::new().await;
+    for restarts in [false, true] {
+        spoil(&used.blob(), damage);
+        fs::remove_file(used.workspace("state")).unwrap();
+        if restarts {
+            used.restart().await;
+        }
+        assert_eq!(used.run().await, (Outcome::Pass, 1));
+        assert!(fs::read(used.blob()).unwrap() == noise(LARGE));
+    }
+    used.cluster.end().await;
+}
+
+async fn heals_in_a_pack(damage: Damage) {
+    let mut used = Used::new().await;
+    let packs: Vec<_> = used.packs().into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
+    packs.iter().for_each(|(_, path)| spoil(path, damage));
+    fs::remove_file(used.workspace("state")).unwrap();
+    used.restart().await;
+    assert!(matches!(used.run().await, (Outcome::Pass, 1..)));
+    assert!(packs.iter().all(|(before, path)| fs::read(path).ok().is_none_or(|now| now == *before)));
+    used.cluster.end().await;
+}
+
+async fn heals_in_a_workspace(damage: Damage) {
+    let used = Used::new().await;
+    spoil(&used.workspace("root/large"), damage);
+    assert_eq!(used.run().await, (Outcome::Pass, 0), "the stamp shows it");
+    used.spoil_unseen("large", damage);
+    used.spoil_unseen("small", damage);
+    assert_eq!(used.run().await, (Outcome::Fail, 0), "only the result shows it");
+    assert_eq!(used.run().await, (Outcome::Pass, 0));
+    assert!(!used.workspace("suspect").exists());
+    used.cluster.end().await;
+}
+
+#[actix_rt::test]
+async fn a_torn_blob_heals_in_the_store() {
+    heals_in_the_store(TORN).await;
+}
+
+#[actix_rt::test]
+async fn a_cut_blob_heals_in_the_store() {
+    heals_in_the_store(CUT).await;
+}
+
+#[actix_rt::test]
+async fn a_flipped_blob_heals_in_the_store() {
+    heals_in_the_store(FLIPPED).await;
+}
+
+#[actix_rt::test]
+async fn a_torn_blob_heals_in_a_pack() {
+    heals_in_a_pack(TORN).await;
+}
+
+#[actix_rt::test]
+async fn a_cut_blob_heals_in_a_pack() {
+    heals_in_a_pack(CUT).await;
+}
+
+#[actix_rt::test]
+async fn a_flipped_blob_heals_in_a_pack() {
+    heals_in_a_pack(FLIPPED).await;
+}
+
+#[actix_rt::test]
+async fn a_torn_blob_heals_in_a_workspace() {
+    heals_in_a_workspace(TORN).await;
+}
+
+#[actix_rt::test]
+async fn a_cut_blob_heals_in_a_workspace() {
+    heals_in_a_workspace(CUT).await;
+}
+
+#[actix_rt::test]
+async fn a_flipped_blob_heals_in_a_workspace() {
+    heals_in_a_workspace(FLIPPED).await;
+}
