@@ -114,6 +114,8 @@ fn work_settings(work: &config::Work) -> WorkSettings {
         network: work.network.into(),
         limits: JobLimits { cgroups: cgroups.ok(), ..work.limits() },
         store_limit: work.store_bytes(),
+        store_age: work.store_age(),
+        workspace_limit: work.workspace_bytes(),
         workspace_age: work.workspace_age(),
         env: work.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
         ..WorkSettings::default()

@@ -1,10 +1,12 @@
-//! Damage on a peer's disk heals in the next run.
+//! Damage on a peer's disk heals in the next run, and a full disk is cleaned.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use flotilla_messages::Outcome;
+use flotilla_messages::for_tests::skipped;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
 
@@ -44,8 +46,7 @@ impl Used {
         let files = Files::new(&[("look", "cksum large small | cmp - sums")]);
         fs::write(files.root().join("large"), noise(LARGE)).unwrap();
         fs::write(files.root().join("small"), noise(2000)).unwrap();
-        let sums =
-            std::process::Command::new("cksum").args(["large", "small"]).current_dir(files.root()).output();
+        let sums = Command::new("cksum").args(["large", "small"]).current_dir(files.root()).output();
         fs::write(files.root().join("sums"), sums.unwrap().stdout).unwrap();
         let used = Self { cluster, files };
         assert_eq!(used.run().await.0, Outcome::Pass);
@@ -193,4 +194,35 @@ async fn a_cut_blob_heals_in_a_workspace() {
 #[actix_rt::test]
 async fn a_flipped_blob_heals_in_a_workspace() {
     heals_in_a_workspace(FLIPPED).await;
+}
+
+/// A mount, undone when dropped.
+struct Mounted(PathBuf);
+
+impl Drop for Mounted {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("-l").arg(&self.0).output();
+    }
+}
+
+#[actix_rt::test]
+async fn a_workspace_of_another_client_makes_room_on_a_full_disk() {
+    let used = Used::new().await;
+    let work = Mounted(used.path("work"));
+    let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"]).arg(&work.0).output();
+    if !mount.is_ok_and(|output| output.status.success()) {
+        return skipped("root, to mount a small disk");
+    }
+    let other = work.0.join(used.cluster.peers[0].fingerprint.to_string());
+    // Too little room for the inputs, then none at all.
+    for size in [7 << 19, 4 << 20] {
+        fs::create_dir(&other).unwrap();
+        fs::write(other.join("lock"), "").unwrap();
+        fs::write(other.join("ballast"), vec![1; size]).unwrap();
+        assert_eq!(used.run().await, (Outcome::Pass, 0));
+        assert!(!other.exists());
+        fs::remove_dir_all(used.workspace("")).unwrap();
+    }
+    drop(work);
+    used.cluster.end().await;
 }

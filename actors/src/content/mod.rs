@@ -5,6 +5,7 @@
 //! | [`inputs`] | the files of a run as a Merkle tree, and packs of the blobs that a peer lacks |
 //! | [`blobs`] | the store in which a peer keeps blobs |
 //! | [`workspace`] | the directory that a peer lays out for a run |
+//! | [`cleaning`] | what is removed from store and workspaces: by age, size and free space |
 //! | [`engine`] | what an engine needs from a machine, and what a machine provides |
 //! | `damage` | how damage on a disk shows |
 //! | `sealed` | files that can be regenerated: read if intact, otherwise ignored |
@@ -16,6 +17,7 @@
 //! complete before it gets its name.
 
 pub mod blobs;
+pub mod cleaning;
 mod damage;
 pub mod engine;
 pub mod inputs;

@@ -16,6 +16,7 @@ use super::descriptors::PortQuotas;
 use super::event::DaemonEvent;
 use super::load::average;
 use super::settings::{Settings, UdpSettings};
+use crate::content::cleaning::Retention;
 use crate::daemon::local::{self, DaemonInfo, LocalDependencies, LocalHandler};
 use crate::daemon::pairing::{Pairing, PairingDependencies};
 use crate::daemon::registry::{PeerRegistry, SetDiscovery, ThisMachine};
@@ -313,7 +314,12 @@ fn store_paths(home: &Home, settings: &WorkSettings) -> StorePaths {
         blobs: home.path().join("blobs"),
         work: home.path().join("work"),
         limit: settings.store_limit,
-        age: settings.workspace_age,
+        retention: Retention {
+            blob_age: settings.store_age,
+            workspace_age: settings.workspace_age,
+            workspace_limit: settings.workspace_limit,
+            free_disk: settings.limits.free_disk,
+        },
         user: guest_user(),
     }
 }

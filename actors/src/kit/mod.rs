@@ -6,6 +6,7 @@
 //! | `clock` | the clocks: time of day, of files, of the reactor |
 //! | `death_watch` | [`DeathWatch`]: detects the death of an actor |
 //! | `owner` | whether a file belongs to another user |
+//! | `disk` | [`DiskSpace`]: the free space of a disk |
 //! | `endpoint` | [`Endpoint`]: a TCP address or a unix socket |
 //! | `rate_limit` | limits how often something may happen |
 //! | `runtime` | whether the runtime of an arbiter still exists |
@@ -16,6 +17,7 @@
 mod address;
 mod clock;
 mod death_watch;
+mod disk;
 mod endpoint;
 mod owner;
 pub(crate) mod rate_limit;
@@ -27,5 +29,6 @@ pub use address::{host_name, host_text};
 pub use clock::unix_seconds;
 pub(crate) use clock::{reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
+pub use disk::DiskSpace;
 pub use endpoint::Endpoint;
 pub use owner::other_owner;

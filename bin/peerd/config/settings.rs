@@ -72,6 +72,10 @@ options! {
         [harmless] pub jobs: Option<NonZeroU16>,
         /// Disk space in GiB, in the home directory, for tests and engines received from peers.
         [harmless] pub store_limit: NonZeroU32,
+        /// Days after which received files that were not used are removed.
+        [harmless] pub store_days: NonZeroU16,
+        /// Disk space in GiB for the workspaces of all peers.
+        [harmless] pub workspace_limit: NonZeroU32,
         /// Days without a connection after which a peer's workspace is removed.
         [harmless] pub workspace_days: NonZeroU16,
         /// The least confinement that this machine accepts for peers' tests: full, partial or off. The best that works is used.
@@ -238,6 +242,8 @@ impl Default for Work {
             address: SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9992)),
             jobs: None,
             store_limit: NonZeroU32::MIN.saturating_add(9),
+            store_days: NonZeroU16::MIN.saturating_add(29),
+            workspace_limit: NonZeroU32::MIN.saturating_add(19),
             workspace_days: NonZeroU16::MIN.saturating_add(13),
             confine: LeastConfinement::Partial,
             network: TestNetwork::Loopback,
@@ -339,6 +345,16 @@ impl Work {
     /// The store's limit, in bytes.
     pub fn store_bytes(&self) -> u64 {
         u64::from(self.store_limit.get()) << 30
+    }
+
+    /// How long an unused blob is kept.
+    pub fn store_age(&self) -> Duration {
+        Duration::from_secs(u64::from(self.store_days.get()) * 24 * 60 * 60)
+    }
+
+    /// The limit of all workspaces, in bytes.
+    pub fn workspace_bytes(&self) -> u64 {
+        u64::from(self.workspace_limit.get()) << 30
     }
 
     /// How long an unused workspace is kept.

@@ -21,7 +21,8 @@ use super::reader::{Ended, Reader};
 /// The maximum size of an unpacked pack in bytes, including the headers of its parts.
 pub const LARGEST_PACK: usize = 1 << 20;
 
-const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
+/// The bytes that a part takes in an unpacked pack besides its own.
+pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
 const ZSTD_LEVEL: i32 = 1;
 
 /// Several parts in one message.

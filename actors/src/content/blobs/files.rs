@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
 use rayon::prelude::*;
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT};
 
 use super::error::BlobError;
 use super::ledger::Unit;
@@ -16,7 +17,7 @@ use crate::content::damage::{digest_of, is_damage};
 /// The directory of packs.
 pub(super) const PACKS: &str = "packs";
 /// A second in nanoseconds.
-pub(super) const SECOND: i64 = 1_000_000_000;
+const SECOND: i64 = 1_000_000_000;
 
 /// A file without its final name. It is removed when dropped, unless it is kept.
 #[derive(Debug)]
@@ -145,4 +146,13 @@ pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
         Unit::Blob(digest) => digest_of(&file)? == digest,
         Unit::Pack(name) => packed::load(&mut file, &name)?.is_some(),
     })
+}
+
+/// Saves the time of the last use of a unit.
+pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
+    let time = Timespec { tv_sec: used.div_euclid(SECOND), tv_nsec: used.rem_euclid(SECOND) as _ };
+    let omit = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT as _ };
+    let times = Timestamps { last_access: omit, last_modification: time };
+    // A failure only makes the choice of what to evict worse.
+    let _ = rustix::fs::utimensat(CWD, path(dir, unit), &times, AtFlags::SYMLINK_NOFOLLOW);
 }

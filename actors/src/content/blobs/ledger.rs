@@ -69,6 +69,8 @@ pub(super) struct BlobPlace {
     pub unit: Unit,
     /// The blob's size in bytes.
     pub size: u64,
+    /// The blob's last use; that of its unit if it has not been used since the unit was added.
+    pub used: i64,
 }
 
 impl BlobLedger {
@@ -118,7 +120,7 @@ impl BlobLedger {
         for (digest, size) in blobs {
             self.homes.entry(digest).or_insert_with(|| {
                 new.push(digest);
-                BlobPlace { unit, size }
+                BlobPlace { unit, size, used }
             });
         }
         if new.is_empty() {
@@ -155,7 +157,9 @@ impl BlobLedger {
 
     /// Records that a blob is used now. Returns whether it is held.
     pub fn touch(&mut self, digest: &Digest, now: i64) -> bool {
-        let Some(BlobPlace { unit, .. }) = self.home(digest) else { return false };
+        let Some(place) = self.homes.get_mut(digest) else { return false };
+        place.used = place.used.max(now);
+        let unit = place.unit;
         if let Some(held) = self.held.get_mut(&unit)
             && now > held.used
         {
@@ -205,6 +209,17 @@ impl BlobLedger {
             evicted.push(unit);
         }
         evicted
+    }
+
+    /// Returns the units that are not pinned, with their last use, the least recently used first.
+    pub fn unpinned(&self) -> impl Iterator<Item = (i64, Unit)> {
+        self.evictable.iter().copied()
+    }
+
+    /// Returns the blobs of a unit, in the order in which they are stored.
+    pub fn blobs(&self, unit: Unit) -> impl Iterator<Item = (Digest, BlobPlace)> {
+        let digests = self.held.get(&unit).into_iter().flat_map(|held| &held.blobs);
+        digests.filter_map(|digest| Some((*digest, self.home(digest)?)))
     }
 
     /// Keeps these blobs from being evicted, including those that arrive later.
@@ -312,7 +327,7 @@ mod tests {
         assert!(ledger.insert(pack, BLOCK, (1..=3).map(|number| (digest(number), 7)), 1));
         assert!(!ledger.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9), "nothing new in it");
         assert_eq!((ledger.len(), ledger.used()), (3, BLOCK));
-        assert_eq!(ledger.home(&digest(2)), Some(BlobPlace { unit: pack, size: 7 }));
+        assert_eq!(ledger.home(&digest(2)), Some(BlobPlace { unit: pack, size: 7, used: 1 }));
         assert_eq!(ledger.promise(2 * BLOCK), Err(Pinned(BLOCK)));
         ledger.unpin(pin);
         assert_eq!(ledger.promise(2 * BLOCK), Ok(vec![pack]));

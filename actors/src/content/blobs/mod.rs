@@ -24,8 +24,10 @@
 //! | `files` | the names of files, and how they are written and found |
 //! | `packed` | a pack as a file |
 //! | `ledger` | the pure core: what is held, what is pinned, what must be evicted |
+//! | `compaction` | which packs are rewritten, so that unused blobs can go |
 //! | `error` | [`BlobError`], and whose [`Fault`] it is |
 
+mod compaction;
 mod error;
 mod files;
 mod ledger;

@@ -1,19 +1,21 @@
 //! The store: a thin layer of file handling around the ledger.
 
+mod tidy;
+
 use crate::kit::unix_nanos;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use flotilla_messages::inputs::{Digest, Hasher, Pack, PackPart, Unpacked};
 use rayon::prelude::*;
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT};
 
 use super::error::BlobError;
-use super::files::{Incoming, Indexed, PACKS, SECOND, index, is_intact, make_directory, packs, path};
+use super::files::{Incoming, Indexed, PACKS, index, is_intact, make_directory, packs, path, set_used};
 use super::ledger::{BlobLedger, BlobPlace, PinId, Pinned, Unit};
 use super::packed::{self, Body};
 use crate::content::damage::is_damage;
@@ -44,6 +46,8 @@ pub struct BlobStore {
     /// Unpacked packs, the most recently used one last.
     open_packs: VecDeque<(PackName, Arc<Body>)>,
     next_incoming: u64,
+    /// When a compaction last left nothing to do.
+    compacted: Option<Instant>,
     /// The lock file, locked while the store is open.
     lock: File,
 }
@@ -150,7 +154,7 @@ impl BlobStore {
             }
         }
         let (begun, open_packs) = (BTreeMap::new(), VecDeque::new());
-        let mut store = Self { dir, ledger, begun, open_packs, next_incoming: 0, lock };
+        let mut store = Self { dir, ledger, begun, open_packs, next_incoming: 0, compacted: None, lock };
         let evicted = store.ledger.shed();
         store.evict(&evicted)?;
         Ok(store)
@@ -314,7 +318,7 @@ impl BlobStore {
 
     /// Returns the location of a blob, if it is in the store. The blob counts as used now. Accesses no file.
     pub fn locate(&mut self, digest: &Digest) -> Option<Located> {
-        let BlobPlace { unit, size } = self.ledger.home(digest)?;
+        let BlobPlace { unit, size, .. } = self.ledger.home(digest)?;
         self.ledger.touch(digest, unix_nanos());
         Some(match unit {
             Unit::Pack(name) => Located::Packed { pack: PackName(name), size },
@@ -377,6 +381,11 @@ impl BlobStore {
         self.ledger.unpin(pin);
     }
 
+    /// Returns the directory of the store.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// Returns the size of the store.
     pub fn usage(&self) -> Usage {
         Usage { blobs: self.ledger.len(), used: self.ledger.used(), limit: self.ledger.limit() }
@@ -385,11 +394,7 @@ impl BlobStore {
     /// Saves the times of last use for the next start. Once a minute is enough; dropping the store does it as well.
     pub fn flush(&mut self) {
         for (unit, used) in self.ledger.take_touched() {
-            let time = Timespec { tv_sec: used.div_euclid(SECOND), tv_nsec: used.rem_euclid(SECOND) as _ };
-            let omit = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT as _ };
-            let times = Timestamps { last_access: omit, last_modification: time };
-            // A failure only makes the choice of what to evict worse.
-            let _ = rustix::fs::utimensat(CWD, path(&self.dir, unit), &times, AtFlags::SYMLINK_NOFOLLOW);
+            set_used(&self.dir, unit, used);
         }
     }
 

@@ -1,6 +1,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, SystemTime};
 
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::inputs::{Digest, Pack, PackPart, Packer};
@@ -275,6 +276,65 @@ fn other_files_in_the_directory_are_left_alone() {
     fs::write(dir.path().join("ab/notes"), "x").unwrap();
     assert_eq!(BlobStore::open(dir.path(), LIMIT).unwrap().usage().blobs, 0);
     assert!(dir.path().join("ab/notes").exists());
+}
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Opens the store again as if all its packs had last been used ten days ago.
+fn ten_days_later(store: BlobStore, dir: &Path) -> BlobStore {
+    drop(store);
+    let then = SystemTime::now() - 10 * DAY;
+    packs(dir).iter().for_each(|path| fs::File::open(path).unwrap().set_modified(then).unwrap());
+    BlobStore::open(dir, LIMIT).unwrap()
+}
+
+#[test]
+fn old_blobs_expire_unless_they_are_pinned() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
+    let all @ [old, used, pinned] = [b"1", b"2", b"3"].map(|bytes| put(&mut store, bytes));
+    let mut store = ten_days_later(store, dir.path());
+    store.missing([used]);
+    store.pin([pinned]);
+    store.expire(11 * DAY).unwrap();
+    assert_eq!(store.usage().blobs, 3);
+    store.expire(9 * DAY).unwrap();
+    assert_eq!((store.missing(all), packs(dir.path()).len()), (vec![old], 2));
+}
+
+#[test]
+fn after_compaction_one_blob_in_use_no_longer_keeps_its_pack() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
+    let blobs = [&b"used"[..], b"stale", b"forgotten"];
+    let digests = blobs.map(Digest::of);
+    take(&mut store, ME, &blobs.map(whole)).unwrap();
+    let mut store = ten_days_later(store, dir.path());
+    store.missing([digests[0]]);
+    store.compact().unwrap();
+    drop(store);
+    let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
+    assert_eq!((store.usage().blobs, packs(dir.path()).len()), (3, 2));
+    store.expire(9 * DAY).unwrap();
+    assert_eq!(store.missing(digests), digests[1..]);
+    assert_eq!(store.read(&digests[0]).unwrap().as_deref(), Some(blobs[0]));
+}
+
+#[test]
+fn small_packs_are_merged_without_the_damaged_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
+    let digests: Vec<_> = (0..16).map(|number| put(&mut store, &[number])).collect();
+    let mut store = ten_days_later(store, dir.path());
+    let damaged = &packs(dir.path())[0];
+    fs::remove_file(damaged).unwrap();
+    fs::write(damaged, "torn").unwrap();
+    store.compact().unwrap();
+    assert_eq!(store.usage(), Usage { blobs: 15, used: 4096, limit: LIMIT });
+    assert_eq!((packs(dir.path()).len(), incoming(dir.path())), (1, 0));
+    let read =
+        |digest: &&Digest| store.read(digest).unwrap().is_some_and(|bytes| Digest::of(&bytes) == **digest);
+    assert_eq!(digests.iter().filter(read).count(), 15);
 }
 
 /// A small file system, unmounted when dropped.

@@ -15,6 +15,7 @@ use rustix::io::Errno;
 
 use super::confined::{self, Trash, enter, put_link};
 use super::error::WorkspaceError;
+use super::shelf::SLACK;
 use super::state::{FileTable, Files, KeptFile};
 use crate::content::blobs::{BlobStore, Located, PackName};
 use crate::content::damage::{copy_and_digest, digest_of, is_damage};
@@ -111,6 +112,12 @@ impl Laying {
     /// Returns the tree that is being laid out.
     pub fn tree(&self) -> &Survey {
         &self.tree
+    }
+
+    /// Returns about how many bytes on disk the files take that are still to be written.
+    pub fn bytes_left(&self) -> u64 {
+        let sizes = self.wanted.values().flatten().filter_map(|spot| size(self.entry(*spot)?));
+        sizes.map(|size| size + SLACK).sum()
     }
 
     pub(super) fn into_parts(self) -> (Trash, FileTable, Updated) {

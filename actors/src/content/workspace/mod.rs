@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/root     what the tests see
 //! DIR/state    what was laid out there, with the stamps by which changes are detected
+//! DIR/size     about how many bytes that takes
 //! DIR/suspect  exists if the next update must read all files
 //! DIR/trash    what is being removed
 //! DIR/lock     held while the workspace is open
@@ -32,6 +33,7 @@
 //! | `update` | [`Workspace`]: its directory and its state |
 //! | `laying` | [`Laying`]: finds the differences and corrects them as blobs arrive |
 //! | `recheck` | finds damage that stamps do not show |
+//! | `shelf` | [`FoundWorkspace`]: all workspaces of a peer, seen from outside |
 //! | `state` | the state file |
 //! | `confined` | access to directories and files by descriptors, never through a link |
 //! | `error` | [`WorkspaceError`] |
@@ -40,6 +42,7 @@ mod confined;
 mod error;
 mod laying;
 mod recheck;
+mod shelf;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -48,4 +51,5 @@ mod update;
 pub use confined::remove_tree;
 pub use error::WorkspaceError;
 pub use laying::{Laying, Updated};
+pub use shelf::FoundWorkspace;
 pub use update::Workspace;

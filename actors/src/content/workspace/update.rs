@@ -15,6 +15,7 @@ use super::confined::{self, Trash};
 use super::error::WorkspaceError;
 use super::laying::{Laying, Updated};
 use super::recheck::drop_damaged;
+use super::shelf::{SLACK, record_size};
 use super::state::{FileTable, Files, boot_id};
 use crate::content::blobs::BlobStore;
 
@@ -73,11 +74,6 @@ impl Workspace {
         self
     }
 
-    /// Returns when the workspace in this directory was last opened or changed; `None` if it has no workspace.
-    pub fn last_used(dir: &Path) -> Option<SystemTime> {
-        fs::symlink_metadata(dir.join("lock")).and_then(|meta| meta.modified()).ok()
-    }
-
     /// Makes the next update of the workspace with this [root](Self::root) read all files instead of believing their
     /// stamps. The workspace may be open, in any process.
     ///
@@ -130,6 +126,7 @@ impl Workspace {
         let mut trash = self.trash()?;
         let root = confined::enter(&self.dir, b"root", &mut trash)
             .map_err(WorkspaceError::io("open", &self.root_path))?;
+        record_size(&self.path, tree.bytes + tree.entries * SLACK);
         let mark = self.path.join(SUSPECT);
         let is_suspect = mark.symlink_metadata().is_ok();
         if is_suspect && let damaged @ [first, ..] = &drop_damaged(&root, &mut self.state)[..] {

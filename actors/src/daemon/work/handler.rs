@@ -25,6 +25,7 @@ use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
 use super::queue::{ClientQueue, Effect, Input};
 use super::session::{self, Session};
 use super::settings::WorkSettings;
+use super::upkeep::SweepInputs;
 use crate::content::engine::Host;
 use crate::daemon::DaemonEvent;
 use crate::daemon::status::{GetListenerState, ListenerState};
@@ -247,6 +248,7 @@ impl Actor for WorkHandler {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(RUNNING_INTERVAL, Self::poll_running);
+        context.run_interval(SweepInputs::EVERY, |this, _| this.deps.inputs.do_send(SweepInputs));
     }
 }
 

@@ -5,7 +5,6 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
 use actix::{Actor, Handler, Message, SyncContext};
 use flotilla_messages::Fingerprint;
@@ -15,10 +14,8 @@ use flotilla_messages::inputs::{
 };
 
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
+use crate::content::cleaning::Retention;
 use crate::content::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
-
-/// The maximum number of workspaces kept: a hundred clients with 500 MiB each would fill a disk too.
-pub const MOST_WORKSPACES: usize = 32;
 
 /// Where inputs are stored, and the limits of the store.
 #[derive(Clone, Debug)]
@@ -29,8 +26,8 @@ pub struct StorePaths {
     pub work: PathBuf,
     /// The maximum size of all blobs in bytes.
     pub limit: u64,
-    /// Workspaces that were not used for this long are removed. At most `MOST_WORKSPACES` are kept in any case.
-    pub age: Duration,
+    /// What is kept of the inputs that no job uses.
+    pub retention: Retention,
     /// The user and group id of tests, if not those of this process.
     pub user: Option<u32>,
 }
@@ -207,14 +204,12 @@ impl InputStore {
         Self { paths, store: None, job: None, jobs: 0 }
     }
 
-    /// Returns the blob store. The first call opens it, and removes old workspaces and temporary files that an earlier
-    /// process left behind.
+    /// Returns the blob store. The first call opens it, and removes temporary files that an earlier process left behind.
     fn store(&mut self) -> Result<&mut BlobStore, StoreError> {
         if self.store.is_none() {
             let store = BlobStore::open(&self.paths.blobs, self.paths.limit)?;
             remove(&self.paths.work.join("tmp"));
             self.store = Some(store);
-            self.sweep();
         }
         self.store.as_mut().ok_or(StoreError::NoJob)
     }
@@ -260,6 +255,7 @@ impl InputStore {
         if let Some(before) = job.pin.replace(pin) {
             store.unpin(before);
         }
+        self.paths.retention.keep_free(&self.paths.work, store);
         // Requests directories first and alone. Files can be laid out as they arrive only once the whole tree is known,
         // which soon makes up for one round trip per level.
         if !found.missing.is_empty() {
@@ -275,7 +271,8 @@ impl InputStore {
                 Workspace::open(work(&self.paths)?.join(job.client.to_string()))?.owned_by(self.paths.user),
             ),
         };
-        job.laying = Some(workspace.begin(found)?);
+        let laying = job.laying.insert(workspace.begin(found)?);
+        self.paths.retention.make_room(&self.paths.work, store, laying, &files);
         Ok(files)
     }
 
@@ -357,28 +354,19 @@ impl InputStore {
         }
     }
 
-    /// Removes workspaces of clients that no longer come. Must not be called while there is a current job.
-    fn sweep(&self) {
-        let entries = match fs::read_dir(&self.paths.work) {
-            Ok(entries) => entries,
-            // There is no such directory before the first job.
-            Err(_) => return,
-        };
-        let workspace = |entry: io::Result<fs::DirEntry>| {
-            let path = entry.ok()?.path();
-            path.file_name()?.to_str()?.parse::<Fingerprint>().ok()?;
-            Some((Workspace::last_used(&path)?, path))
-        };
-        let mut found: Vec<_> = entries.filter_map(workspace).collect();
-        // Most recently used first.
-        found.sort_unstable_by(|a, b| b.cmp(a));
-        let old = |used: SystemTime| used.elapsed().is_ok_and(|age| age > self.paths.age);
-        for (place, (used, path)) in found.into_iter().enumerate() {
-            if place >= MOST_WORKSPACES || old(used) {
-                log::info!(target: "work", "removing {}, which has not been used for a long time", path.display());
-                remove(&path);
-            }
+    /// Removes what is too old or too much. What jobs use stays.
+    fn sweep(&mut self) {
+        self.paths.retention.clean(&self.paths.work, self.store.as_mut());
+    }
+
+    /// Sweeps even if no job has opened the store. It is closed again then, since its ledger takes memory.
+    pub(super) fn sweep_all(&mut self) {
+        let opens = self.store.is_none() && self.paths.blobs.exists();
+        if opens && let Err(error) = self.store() {
+            log::warn!(target: "work", "{error}");
         }
+        self.sweep();
+        self.store.take_if(|_| opens);
     }
 
     fn clear(&mut self) {
@@ -522,44 +510,5 @@ impl Handler<StopInputStore> for InputStore {
     fn handle(&mut self, _: StopInputStore, _: &mut Self::Context) {
         self.clear();
         self.store = None;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs::File;
-
-    use super::*;
-
-    #[test]
-    fn workspaces_of_clients_that_do_not_return_are_removed() {
-        let dir = tempfile::tempdir().unwrap();
-        let (blobs, work) = (dir.path().join("blobs"), dir.path().join("work"));
-        let day = Duration::from_secs(24 * 60 * 60);
-        let make = |number: u8, age: Duration| {
-            let path = work.join(Fingerprint([number; 32]).to_string());
-            drop(Workspace::open(&path).unwrap());
-            fs::create_dir_all(path.join("root/test")).unwrap();
-            fs::write(path.join("root/test/a.js"), "a").unwrap();
-            let lock = File::options().write(true).open(path.join("lock")).unwrap();
-            lock.set_modified(SystemTime::now() - age).unwrap();
-            path
-        };
-        let (young, old) = (make(1, day), make(2, 3 * day));
-        fs::create_dir_all(work.join("notes")).unwrap();
-        let mut inputs = InputStore::new(StorePaths {
-            user: None,
-            blobs,
-            work: work.clone(),
-            limit: 1 << 20,
-            age: 2 * day,
-        });
-        inputs.store().unwrap();
-        assert!(young.exists() && !old.exists() && work.join("notes").exists());
-        let many: Vec<_> =
-            (10..10 + MOST_WORKSPACES as u8).map(|number| make(number, Duration::from_secs(1))).collect();
-        inputs.clear();
-        assert!(!young.exists(), "the one that was unused the longest");
-        assert!(many.iter().all(|path| path.exists()));
     }
 }

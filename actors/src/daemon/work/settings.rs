@@ -14,6 +14,10 @@ use crate::execution::limits::JobLimits;
 pub struct WorkSettings {
     /// The maximum size of the inputs kept on disk in bytes, counted in whole blocks.
     pub store_limit: u64,
+    /// Blobs that were not used for this long are removed.
+    pub store_age: Duration,
+    /// The maximum size of all workspaces in bytes.
+    pub workspace_limit: u64,
     /// Workspaces that were not used for this long are removed.
     pub workspace_age: Duration,
     /// The built-in shell's command, whose program is an absolute path. Empty: there is no built-in shell.
@@ -33,10 +37,12 @@ pub struct WorkSettings {
 }
 
 impl Default for WorkSettings {
-    /// 10 GiB of inputs, two weeks, no built-in shell, no job host, no variables.
+    /// 10 GiB of blobs for 30 days, 20 GiB of workspaces for 14, no built-in shell, no job host, no variables.
     fn default() -> Self {
         Self {
             store_limit: 10 << 30,
+            store_age: Duration::from_secs(30 * 24 * 60 * 60),
+            workspace_limit: 20 << 30,
             workspace_age: Duration::from_secs(14 * 24 * 60 * 60),
             builtin: Vec::new(),
             job_host: Vec::new(),

@@ -1,6 +1,7 @@
 //! Orders to the input store that belong to no job.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use actix::{Handler, Message};
 
@@ -19,5 +20,23 @@ impl Handler<SuspectWorkspace> for InputStore {
         if let Err(error) = Workspace::suspect(&root) {
             log::warn!(target: "work", "{error}");
         }
+    }
+}
+
+/// Removes inputs that are too old or too much.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct SweepInputs;
+
+impl SweepInputs {
+    /// Inputs also age, and disks fill up, while no client comes.
+    pub const EVERY: Duration = Duration::from_secs(60 * 60);
+}
+
+impl Handler<SweepInputs> for InputStore {
+    type Result = ();
+
+    fn handle(&mut self, _: SweepInputs, _: &mut Self::Context) {
+        self.sweep_all();
     }
 }

@@ -10,7 +10,7 @@ use walkdir::WalkDir;
 
 use super::job_limits::JobLimits;
 use super::memory;
-use crate::kit::unix_nanos;
+use crate::kit::{DiskSpace, unix_nanos};
 
 /// The limit that has ended a job. Sizes are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,9 +70,8 @@ impl<'a> LimitWatch<'a> {
     }
 
     fn check_disk(&mut self) -> Result<(), Excess> {
-        let Some(Ok(disk)) = self.dirs.first().map(statvfs) else { return Ok(()) };
-        let free = disk.f_bavail * disk.f_frsize;
-        let floor = self.limits.free_disk.min(disk.f_blocks * disk.f_frsize / 20);
+        let disk = self.dirs.first().and_then(|dir| DiskSpace::of(dir, self.limits.free_disk));
+        let Some(DiskSpace { free, floor }) = disk else { return Ok(()) };
         if free < floor {
             return Err(Excess::FreeDisk(floor));
         }
