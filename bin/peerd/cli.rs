@@ -65,6 +65,9 @@ pub enum Command {
     Peers(PeersArgs),
     /// Show the daemon and its peers: which are usable, and what to do about the others.
     Status(StatusArgs),
+    /// Check the stored inputs of peers, and discard damaged files; the exit code is 1 if there are any. Works with or
+    /// without the daemon.
+    Verify,
     /// Print completions for a shell.
     Completions(CompletionsArgs),
     /// Write the man pages to a directory.

@@ -15,6 +15,7 @@ use crate::peerd::serve;
 use crate::peerd::tail;
 use crate::peerd::trusting;
 use crate::peerd::user;
+use crate::peerd::verify;
 
 /// The `peerd.toml` of a new home: every setting is commented out.
 const CONFIGURATION: &str = include_str!("../../conf/peerd.toml");
@@ -58,6 +59,7 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Peers(args) => trusting::show_peers(home, &args),
         Command::Pair(args) => pair::pair(home, args.host.as_deref()),
         Command::Status(args) => trusting::show_status(home, &args),
+        Command::Verify => verify::verify(home),
         // These need no home.
         Command::Completions(_) | Command::Man(_) => Ok(()),
     }

@@ -3,6 +3,8 @@
 use std::io;
 use std::time::Duration;
 
+use flotilla_actors::content::blobs::BlobError;
+use flotilla_actors::content::workspace::WorkspaceError;
 use flotilla_actors::daemon::StartError;
 use flotilla_actors::trust::Refusal;
 use flotilla_actors::trust::identity::{ClaimError, HomeError};
@@ -96,6 +98,17 @@ pub enum CommandError {
     /// The daemon cannot be stopped.
     #[error(transparent)]
     Stop(#[from] StopError),
+    /// The store cannot be verified.
+    #[error(transparent)]
+    Store(#[from] BlobError),
+    /// A workspace cannot be verified.
+    #[error(transparent)]
+    Workspace(#[from] WorkspaceError),
+    /// Stored inputs are damaged.
+    #[error(
+        "found damaged files, which the next run that needs them replaces; if this happens again, check the disk"
+    )]
+    Damaged,
     /// The log cannot be shown.
     #[error("{0}")]
     Tail(TailError),

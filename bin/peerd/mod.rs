@@ -23,5 +23,6 @@ mod status;
 mod tail;
 mod trusting;
 mod user;
+mod verify;
 
 pub use main::main;

@@ -226,3 +226,27 @@ async fn a_workspace_of_another_client_makes_room_on_a_full_disk() {
     drop(work);
     used.cluster.end().await;
 }
+
+#[actix_rt::test]
+async fn verify_finds_damage_beside_a_daemon_before_a_test_does() {
+    let used = Used::new().await;
+    let verify = |code: i32| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_peerd"));
+        let output = command.arg("--home").arg(used.path("")).arg("verify").output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    // What a test may do is no damage.
+    fs::write(used.workspace("root/small"), "changed").unwrap();
+    assert!(verify(0).ends_with(" 0 damaged\nworkspaces: 5 files, 0 damaged\n"));
+    let pack = used.packs().remove(0);
+    spoil(&pack, TORN);
+    spoil(&used.blob(), CUT);
+    used.spoil_unseen("large", FLIPPED);
+    let said = verify(1);
+    let listed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("  ")).map(PathBuf::from).collect();
+    assert_eq!(listed, [used.blob(), pack, used.workspace("root/large")]);
+    assert_eq!(used.run().await.0, Outcome::Pass);
+    verify(0);
+    used.cluster.end().await;
+}

@@ -1,12 +1,22 @@
 //! How damage on a disk shows.
 
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 
 use flotilla_messages::inputs::{Digest, Hasher};
 use rustix::io::Errno;
 
 /// The number of bytes to read at a time.
 const BUFFER: usize = 64 << 10;
+
+/// The result of verifying files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// The number of files that were checked.
+    pub files: usize,
+    /// Those that are damaged. Clients choose the names in workspaces.
+    pub damaged: Vec<PathBuf>,
+}
 
 /// Whether an error of reading means that the content is lost, and must be fetched again: the file is gone or too short,
 /// a sector is bad, or a checksum of the file system is wrong.

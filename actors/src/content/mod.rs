@@ -23,3 +23,5 @@ pub mod engine;
 pub mod inputs;
 mod sealed;
 pub mod workspace;
+
+pub use damage::Findings;

@@ -311,8 +311,8 @@ fn info(
 /// Returns where the inputs of clients are stored, and the limits of the store.
 fn store_paths(home: &Home, settings: &WorkSettings) -> StorePaths {
     StorePaths {
-        blobs: home.path().join("blobs"),
-        work: home.path().join("work"),
+        blobs: home.blobs(),
+        work: home.work(),
         limit: settings.store_limit,
         retention: Retention {
             blob_age: settings.store_age,

@@ -85,14 +85,6 @@ pub(super) struct Indexed {
 /// Finds the packs in a directory and reads their lists. Damage to the data after a list is found when the pack is
 /// read.
 pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(dir).map_err(BlobError::io("read", dir))? {
-        let path = entry.map_err(BlobError::io("read", dir))?.path();
-        match path.file_name().and_then(|name| name.to_str()?.parse::<Digest>().ok()) {
-            Some(name) => found.push((path, name)),
-            None => log::warn!("ignoring {}, which is not a pack", path.display()),
-        }
-    }
     let index = |(path, name): (PathBuf, Digest)| {
         let io = |error| BlobError::io("read", &path)(error);
         let mut file = File::open(&path).map_err(io)?;
@@ -103,7 +95,20 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
         };
         Ok(Indexed { size: meta.size(), used: mtime(&meta), path, name, list })
     };
-    found.into_par_iter().map(index).collect()
+    pack_names(dir)?.into_par_iter().map(index).collect()
+}
+
+/// Returns the paths and names of the packs in a directory.
+pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, BlobError> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(dir).map_err(BlobError::io("read", dir))? {
+        let path = entry.map_err(BlobError::io("read", dir))?.path();
+        match path.file_name().and_then(|name| name.to_str()?.parse::<Digest>().ok()) {
+            Some(name) => found.push((path, name)),
+            None => log::warn!("ignoring {}, which is not a pack", path.display()),
+        }
+    }
+    Ok(found)
 }
 
 fn mtime(meta: &fs::Metadata) -> i64 {
@@ -123,7 +128,11 @@ pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, Bl
         let entry = entry.map_err(BlobError::io("read", &dir))?;
         let name = entry.file_name();
         let digest = name.to_str().and_then(|rest| format!("{first}{rest}").parse().ok());
-        let meta = entry.metadata().map_err(BlobError::io("read", entry.path()))?;
+        let meta = match entry.metadata() {
+            // The process that has the store open has just evicted it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            meta => meta.map_err(BlobError::io("read", entry.path()))?,
+        };
         match digest {
             Some(digest) if meta.is_file() => {
                 blobs.push((digest, meta.size(), mtime(&meta)));

@@ -25,6 +25,7 @@
 //! | `packed` | a pack as a file |
 //! | `ledger` | the pure core: what is held, what is pinned, what must be evicted |
 //! | `compaction` | which packs are rewritten, so that unused blobs can go |
+//! | `verify` | [`verify_store`] |
 //! | `error` | [`BlobError`], and whose [`Fault`] it is |
 
 mod compaction;
@@ -35,8 +36,10 @@ mod packed;
 mod store;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 pub use error::{BlobError, Fault};
 pub use ledger::PinId;
 pub use packed::Body;
 pub use store::{BlobStore, Located, Owner, PackName, Piece, Usage};
+pub use verify::verify_store;

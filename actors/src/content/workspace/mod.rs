@@ -34,6 +34,7 @@
 //! | `laying` | [`Laying`]: finds the differences and corrects them as blobs arrive |
 //! | `recheck` | finds damage that stamps do not show |
 //! | `shelf` | [`FoundWorkspace`]: all workspaces of a peer, seen from outside |
+//! | `verify` | [`verify_workspaces`] |
 //! | `state` | the state file |
 //! | `confined` | access to directories and files by descriptors, never through a link |
 //! | `error` | [`WorkspaceError`] |
@@ -47,9 +48,11 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod update;
+mod verify;
 
 pub use confined::remove_tree;
 pub use error::WorkspaceError;
 pub use laying::{Laying, Updated};
 pub use shelf::FoundWorkspace;
 pub use update::Workspace;
+pub use verify::verify_workspaces;

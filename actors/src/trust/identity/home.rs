@@ -82,6 +82,16 @@ impl Home {
         &self.root
     }
 
+    /// Returns the directory of the store of blobs.
+    pub fn blobs(&self) -> PathBuf {
+        self.path().join("blobs")
+    }
+
+    /// Returns the directory of workspaces.
+    pub fn work(&self) -> PathBuf {
+        self.path().join("work")
+    }
+
     /// Returns the path of the private key.
     pub fn key_file(&self) -> PathBuf {
         self.root.join("data/identity.key")
