@@ -3,7 +3,7 @@
 use std::fs;
 
 use flotilla_messages::inputs::{
-    Digest, Directory, DirectoryEntry, EntryKind, Name, PackPart, Packer, Target,
+    Digest, Directory, DirectoryEntry, EntryKind, FileMode, Name, PackPart, Packer, Target,
 };
 use flotilla_messages::packet::{Engine, Native, Version};
 use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
@@ -141,7 +141,7 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
         assert!(Name::new(name.as_bytes()).is_err(), "{name}");
     }
     assert!(Target::new(b"/etc").is_err());
-    let file = EntryKind::File { digest: Digest::of(b"text"), size: 4, executable: false };
+    let file = EntryKind::File { digest: Digest::of(b"text"), size: 4, mode: FileMode::PLAIN };
     for entries in [
         vec![entry("a", link("../../data"))],
         // A link out of the workspace, next to a file.

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! magic "FLD" | version 1 | entries u32 | entry ...
-//! entry:  kind 1 | name length u8 | name | file:      size u64, digest 32      (kinds 0, and 1 for executable ones)
+//! entry:  kind 1 | name length u8 | name | file:      size u64, digest 32      (kind 0: mode 644, kind 1: mode 755)
+//!                                        | file:      the same, mode u16       (kind 4: other modes)
 //!                                        | directory: digest 32                (kind 2)
 //!                                        | symlink:   length u16, target       (kind 3)
 //! ```
@@ -11,6 +12,7 @@
 //! last entry.
 
 use super::digest::Digest;
+use super::mode::FileMode;
 use super::name::{Name, NameError, Target, TargetError};
 use super::reader::{Ended, Reader};
 
@@ -24,6 +26,7 @@ const FILE: u8 = 0;
 const EXECUTABLE: u8 = 1;
 const DIRECTORY: u8 = 2;
 const SYMLINK: u8 = 3;
+const FILE_WITH_MODE: u8 = 4;
 /// The size of the smallest entry in bytes: a kind, a name of one byte and a target of one byte, with their lengths.
 const SMALLEST_ENTRY: usize = 1 + 2 + 3;
 
@@ -51,8 +54,8 @@ pub enum EntryKind {
         digest: Digest,
         /// Its size in bytes.
         size: u64,
-        /// Whether it is executable. Other permissions are not transferred.
-        executable: bool,
+        /// Its permissions.
+        mode: FileMode,
     },
     /// A directory.
     Directory {
@@ -87,6 +90,9 @@ pub enum DirectoryError {
     /// An entry of an unknown kind.
     #[error("a directory has an entry of kind {0}")]
     Kind(u8),
+    /// A mode that is no [`FileMode`], or that has a kind of its own.
+    #[error("a directory has a file of mode {0:o}")]
+    Mode(u16),
     /// An entry with an invalid name.
     #[error("in a directory, {0}")]
     Name(#[from] NameError),
@@ -144,17 +150,19 @@ impl Directory {
         out.extend_from_slice(&(self.entries.len() as u32).to_be_bytes());
         for DirectoryEntry { name, node } in &self.entries {
             let kind = match node {
-                EntryKind::File { executable: false, .. } => FILE,
-                EntryKind::File { executable: true, .. } => EXECUTABLE,
+                EntryKind::File { mode, .. } => file_kind(*mode),
                 EntryKind::Directory { .. } => DIRECTORY,
                 EntryKind::Symlink { .. } => SYMLINK,
             };
             out.extend_from_slice(&[kind, name.as_bytes().len() as u8]);
             out.extend_from_slice(name.as_bytes());
             match node {
-                EntryKind::File { digest, size, .. } => {
+                EntryKind::File { digest, size, mode } => {
                     out.extend_from_slice(&size.to_be_bytes());
                     out.extend_from_slice(&digest.0);
+                    if kind == FILE_WITH_MODE {
+                        out.extend_from_slice(&mode.bits().to_be_bytes());
+                    }
                 }
                 EntryKind::Directory { digest } => out.extend_from_slice(&digest.0),
                 EntryKind::Symlink { target } => {
@@ -206,9 +214,9 @@ impl DirectoryEntry {
         let length = reader.u8()?;
         let name = Name::new(reader.take(length.into())?)?;
         let node = match kind {
-            FILE | EXECUTABLE => {
+            FILE | EXECUTABLE | FILE_WITH_MODE => {
                 let size = reader.u64()?;
-                EntryKind::File { digest: Digest(reader.array()?), size, executable: kind == EXECUTABLE }
+                EntryKind::File { digest: Digest(reader.array()?), size, mode: read_mode(kind, reader)? }
             }
             DIRECTORY => EntryKind::Directory { digest: Digest(reader.array()?) },
             SYMLINK => {
@@ -222,12 +230,31 @@ impl DirectoryEntry {
 
     fn encoded_size(&self) -> usize {
         let node = match &self.node {
+            EntryKind::File { mode, .. } if file_kind(*mode) == FILE_WITH_MODE => 8 + Digest::SIZE + 2,
             EntryKind::File { .. } => 8 + Digest::SIZE,
             EntryKind::Directory { .. } => Digest::SIZE,
             EntryKind::Symlink { target } => 2 + target.as_bytes().len(),
         };
         2 + self.name.as_bytes().len() + node
     }
+}
+
+fn file_kind(mode: FileMode) -> u8 {
+    match mode {
+        FileMode::PLAIN => FILE,
+        FileMode::EXECUTABLE => EXECUTABLE,
+        _ => FILE_WITH_MODE,
+    }
+}
+
+fn read_mode(kind: u8, reader: &mut Reader<'_>) -> Result<FileMode, DirectoryError> {
+    let bits = match kind {
+        FILE => return Ok(FileMode::PLAIN),
+        EXECUTABLE => return Ok(FileMode::EXECUTABLE),
+        _ => reader.u16()?,
+    };
+    let mode = FileMode::of(bits.into());
+    if mode.bits() == bits && file_kind(mode) == kind { Ok(mode) } else { Err(DirectoryError::Mode(bits)) }
 }
 
 #[cfg(test)]
@@ -238,9 +265,10 @@ mod tests {
     use super::*;
 
     fn node() -> impl Strategy<Value = EntryKind> {
+        let mode = prop_oneof![Just(0o644), Just(0o755), any::<u32>()];
         prop_oneof![
-            (any::<[u8; 32]>(), any::<u64>(), any::<bool>()).prop_map(|(digest, size, executable)| {
-                EntryKind::File { digest: Digest(digest), size, executable }
+            (any::<[u8; 32]>(), any::<u64>(), mode).prop_map(|(digest, size, mode)| {
+                EntryKind::File { digest: Digest(digest), size, mode: FileMode::of(mode) }
             }),
             any::<[u8; 32]>().prop_map(|digest| EntryKind::Directory { digest: Digest(digest) }),
             "(\\.\\./){0,3}[a-z]{1,9}(/[a-z]{1,3}){0,3}"
@@ -274,7 +302,7 @@ mod tests {
             },
             DirectoryEntry {
                 name: Name::new(b"d8").unwrap(),
-                node: EntryKind::File { digest: Digest([9; 32]), size: 258, executable: true },
+                node: EntryKind::File { digest: Digest([9; 32]), size: 258, mode: FileMode::EXECUTABLE },
             },
         ];
         let bytes =
@@ -314,12 +342,26 @@ mod tests {
             one([&[SYMLINK, 1, b'a', 0, 2][..], b"/x"].concat()),
             Err(DirectoryError::Target(TargetError::Absolute))
         );
-        assert_eq!(one([&[4, 1, b'a'][..], &[0; 40]].concat()), Err(DirectoryError::Kind(4)));
+        assert_eq!(one([&[5, 1, b'a'][..], &[0; 40]].concat()), Err(DirectoryError::Kind(5)));
         assert_eq!(one([link(b"a"), vec![0]].concat()), Err(DirectoryError::Trailing(1)));
         assert_eq!(Directory::decode(b"FLD\x02\0\0\0\0"), Err(DirectoryError::Magic));
         assert_eq!(Directory::decode(b""), Err(DirectoryError::Ended));
         let large = vec![0; LARGEST_DIRECTORY + 1];
         assert_eq!(Directory::decode(&large), Err(DirectoryError::TooLarge(large.len())));
+    }
+
+    #[test]
+    fn setuid_setgid_sticky_and_second_spellings_are_refused() {
+        let file = |bits: u16| {
+            Directory::decode(&blob(
+                1,
+                &[vec![FILE_WITH_MODE, 1, b'a'], vec![0; 40], bits.to_be_bytes().into()],
+            ))
+        };
+        assert!(file(0o700).is_ok());
+        for bits in [0o4700, 0o2700, 0o1700, 0o100_700, 0o200, 0o644, 0o755] {
+            assert_eq!(file(bits), Err(DirectoryError::Mode(bits)));
+        }
     }
 
     proptest! {

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `digest` | [`Digest`]: the BLAKE3 name of a blob |
 //! | `name` | [`Name`] and [`Target`]: names and link targets that cannot leave the tree |
+//! | `mode` | [`FileMode`]: the permissions of a file |
 //! | `directory` | [`Directory`]: one blob per directory, in a fixed binary layout |
 //! | `survey` | the contents of a tree, and the directories that are missing |
 //! | `pack` | [`Pack`]: several blobs, or a piece of a large one, in one message |
@@ -16,6 +17,7 @@
 
 mod digest;
 mod directory;
+mod mode;
 mod name;
 mod pack;
 mod reader;
@@ -23,6 +25,7 @@ mod survey;
 
 pub use digest::{Digest, DigestError, Hasher};
 pub use directory::{Directory, DirectoryEntry, DirectoryError, EntryKind, LARGEST_DIRECTORY, MOST_ENTRIES};
+pub use mode::FileMode;
 pub use name::{LONGEST_NAME, LONGEST_TARGET, Name, NameError, Target, TargetError};
 pub use pack::{LARGEST_PACK, PART_HEADER_SIZE, Pack, PackError, PackPart, Packer, Unpacked};
 pub use survey::{Survey, SurveyError, SurveyedDirectory, TreeLimits, survey};

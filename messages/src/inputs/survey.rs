@@ -168,6 +168,7 @@ fn join(path: &[u8], name: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inputs::FileMode;
     use crate::inputs::{DirectoryEntry, Name, Target};
 
     #[derive(Default)]
@@ -192,7 +193,11 @@ mod tests {
     }
 
     fn file(text: &str) -> EntryKind {
-        EntryKind::File { digest: Digest::of(text.as_bytes()), size: text.len() as u64, executable: false }
+        EntryKind::File {
+            digest: Digest::of(text.as_bytes()),
+            size: text.len() as u64,
+            mode: FileMode::PLAIN,
+        }
     }
 
     fn link(target: &str) -> EntryKind {
@@ -263,7 +268,8 @@ mod tests {
     #[test]
     fn sizes_that_add_up_to_more_than_a_number_holds_are_too_much() {
         let mut blobs = Blobs::default();
-        let vast = |byte| EntryKind::File { digest: Digest([byte; 32]), size: u64::MAX, executable: false };
+        let vast =
+            |byte| EntryKind::File { digest: Digest([byte; 32]), size: u64::MAX, mode: FileMode::PLAIN };
         let root = blobs.directory(&[("a", vast(1)), ("b", vast(2))]);
         assert_eq!(too_much(blobs.survey(&root, &TreeLimits::default())), "bytes");
     }
@@ -284,7 +290,7 @@ mod tests {
     #[test]
     fn a_digest_has_one_size_and_a_file_is_not_a_directory() {
         let mut blobs = Blobs::default();
-        let sized = |size| EntryKind::File { digest: Digest([1; 32]), size, executable: false };
+        let sized = |size| EntryKind::File { digest: Digest([1; 32]), size, mode: FileMode::PLAIN };
         let root = blobs.directory(&[("a", sized(1)), ("b", sized(2))]);
         let limits = TreeLimits::default();
         assert_eq!(blobs.survey(&root, &limits), Err(SurveyError::TwoSizes(Digest([1; 32]))));

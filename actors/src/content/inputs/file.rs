@@ -43,11 +43,6 @@ impl Stat {
             mode: meta.mode(),
         }
     }
-
-    /// Whether the file's owner may execute it.
-    pub(super) fn executable(&self) -> bool {
-        self.mode & 0o100 != 0
-    }
 }
 
 /// Opens a file without following a link, and without waiting for the writer of a pipe.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use flotilla_messages::inputs::EntryKind;
+use flotilla_messages::inputs::{EntryKind, FileMode};
 use rayon::prelude::*;
 use walkdir::WalkDir;
 
@@ -73,7 +73,7 @@ enum Shipped {
 /// Makes the tree of a selection. Files that the cache knows to be unchanged are not read. The others are added to the
 /// cache, which the caller has to [save](StatCache::save).
 ///
-/// Of the permissions, only the executable bit is kept. Links stay links. [`LEFT_OUT`] is skipped. Blocks, on all
+/// Files keep their [`FileMode`]; directories have none. Links stay links. [`LEFT_OUT`] is skipped. Blocks, on all
 /// cores.
 ///
 /// # Errors
@@ -206,6 +206,6 @@ fn ship(
         }
     };
     let source = Source { path: path.clone(), size: stat.size, order: 0, content };
-    let node = EntryKind::File { digest, size: stat.size, executable: stat.executable() };
+    let node = EntryKind::File { digest, size: stat.size, mode: FileMode::of(stat.mode) };
     Ok(Shipped::File { node, source, record: StatRecord::settled(stat, digest, began), read })
 }

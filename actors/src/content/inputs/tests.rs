@@ -59,10 +59,10 @@ fn lines(tree: &Tree) -> Vec<String> {
             let name = entry.name.to_string_lossy();
             match &entry.node {
                 EntryKind::Directory { .. } => {}
-                EntryKind::File { digest, size, executable } => {
+                EntryKind::File { digest, size, mode } => {
                     let text = fs::read(&tree.files[digest].path).unwrap();
                     assert_eq!((Digest::of(&text), text.len() as u64), (*digest, *size));
-                    let star = if *executable { "*" } else { "" };
+                    let star = if mode.bits() & 0o100 != 0 { "*" } else { "" };
                     lines.push(format!("{path}/{name}{star} {}", String::from_utf8_lossy(&text)));
                 }
                 EntryKind::Symlink { target } => {

@@ -13,16 +13,9 @@ use super::state::Stamp;
 
 /// The permission bits of all directories in a workspace.
 pub(super) const DIRECTORY_MODE: RawMode = 0o755;
-const FILE_MODE: RawMode = 0o644;
-const EXECUTABLE_MODE: RawMode = 0o755;
 
 const OPEN_DIRECTORY: OFlags =
     OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
-
-/// Returns the permission bits of a file in a workspace.
-pub(super) fn file_mode(executable: bool) -> RawMode {
-    if executable { EXECUTABLE_MODE } else { FILE_MODE }
-}
 
 /// Opens a workspace's directory by its path. The directory is ours, and no test writes to it.
 pub(super) fn open_top(path: &Path) -> Result<OwnedFd, Errno> {
@@ -146,17 +139,17 @@ pub(super) fn link_target(directory: impl AsFd, name: &[u8]) -> Result<Option<Ve
 }
 
 /// Creates a file, which must not exist.
-pub(super) fn create(directory: impl AsFd, name: &[u8], executable: bool) -> Result<File, Errno> {
-    let mode = Mode::from_raw_mode(file_mode(executable));
+pub(super) fn create(directory: impl AsFd, name: &[u8], mode: RawMode) -> Result<File, Errno> {
+    let mode = Mode::from_raw_mode(mode);
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     fs::openat(directory, name, flags, mode).map(File::from)
 }
 
 /// Restores the permission bits of a written file that the umask removed, and returns its stamp.
-pub(super) fn finish(file: &File, executable: bool) -> Result<Stamp, Errno> {
+pub(super) fn finish(file: &File, mode: RawMode) -> Result<Stamp, Errno> {
     let mut stat = fs::fstat(file)?;
-    if stat.st_mode & 0o7777 != file_mode(executable) {
-        fs::fchmod(file, Mode::from_raw_mode(file_mode(executable)))?;
+    if stat.st_mode & 0o7777 != mode {
+        fs::fchmod(file, Mode::from_raw_mode(mode))?;
         stat = fs::fstat(file)?;
     }
     Ok(stamp(&stat))

@@ -234,16 +234,15 @@ impl Laying {
                     EntryKind::Symlink { target } => {
                         updated.removed += u64::from(put_link(&opened, name, target, trash).map_err(failed)?);
                     }
-                    EntryKind::File { digest, executable, .. } => {
+                    EntryKind::File { digest, mode, .. } => {
                         let there = match names.binary_search_by(|other| other[..].cmp(name)) {
                             Ok(_) => confined::stat(&opened, name).map_err(failed)?,
                             Err(_) => None,
                         };
                         let kept = before.and_then(|before| before.get(name)).filter(|kept| {
                             kept.digest == *digest
-                                && kept.executable == *executable
                                 && there.is_some_and(|stat| {
-                                    confined::is_file(&stat, confined::file_mode(*executable))
+                                    confined::is_file(&stat, mode.bits().into())
                                         && confined::stamp(&stat) == kept.stamp
                                         && owner.is_none_or(|owner| stat.st_uid == owner)
                                 })
@@ -352,16 +351,17 @@ fn write_file(
     share_blocks: &AtomicBool,
     owner: Option<u32>,
 ) -> io::Result<Written> {
-    let EntryKind::File { executable, .. } = entry.node else { return Err(Errno::INVAL.into()) };
+    let EntryKind::File { mode, .. } = entry.node else { return Err(Errno::INVAL.into()) };
+    let mode = mode.bits().into();
     let name = entry.name.as_bytes();
     let done = |file: &File| -> io::Result<Written> {
         confined::give(file, owner)?;
-        let stamp = confined::finish(file, executable)?;
-        Ok(Written::Done(KeptFile { digest: job.digest, executable, stamp }))
+        let stamp = confined::finish(file, mode)?;
+        Ok(Written::Done(KeptFile { digest: job.digest, stamp }))
     };
     let (path, size) = match job.content {
         FileContent::Bytes(bytes) => {
-            let mut file = confined::create(directory, name, executable)?;
+            let mut file = confined::create(directory, name, mode)?;
             file.write_all(bytes)?;
             return done(&file);
         }
@@ -371,7 +371,7 @@ fn write_file(
         Err(error) if is_damage(&error) => return Ok(Written::Damaged),
         blob => blob?,
     };
-    let file = confined::create(directory, name, executable)?;
+    let file = confined::create(directory, name, mode)?;
     // One byte more shows that the file is too long.
     let bytes = (&blob).take(size.saturating_add(1));
     let read = if share_blocks.load(Ordering::Relaxed) && rustix::fs::ioctl_ficlone(&file, &blob).is_ok() {

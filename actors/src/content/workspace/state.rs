@@ -3,7 +3,7 @@
 //! ```text
 //! boot id: length u16, text | directory ...
 //! directory: path length u16, path | files u32 | file ...
-//! file:      name length u8, name | digest 32 | executable u8 | inode u64 | size u64 | mtime i64 | ctime i64
+//! file:      name length u8, name | digest 32 | inode u64 | size u64 | mtime i64 | ctime i64
 //! ```
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use flotilla_messages::inputs::Digest;
 
 use crate::content::sealed::{self, Magic, array, take};
 
-const MAGIC: Magic = *b"FLWORK\0\x01";
+const MAGIC: Magic = *b"FLWORK\0\x02";
 
 /// The values by which a change of a file is detected. Times are in nanoseconds since the epoch. Nobody can set ctime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,6 @@ pub(super) struct Stamp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeptFile {
     pub digest: Digest,
-    pub executable: bool,
     pub stamp: Stamp,
 }
 
@@ -72,12 +71,11 @@ impl FileTable {
                 let [length] = array(body)?;
                 let name = take(body, length.into())?.to_vec();
                 let digest = Digest(array(body)?);
-                let [executable] = array(body)?;
                 let mut number = || array(body).map(u64::from_be_bytes);
                 let [ino, size] = [number()?, number()?];
                 let [mtime, ctime] = [number()?.cast_signed(), number()?.cast_signed()];
                 let stamp = Stamp { ino, size, mtime, ctime };
-                files.insert(name, KeptFile { digest, executable: executable != 0, stamp });
+                files.insert(name, KeptFile { digest, stamp });
             }
             state.0.insert(path, files);
         }
@@ -93,11 +91,10 @@ impl FileTable {
             body.extend_from_slice(&(path.len() as u16).to_be_bytes());
             body.extend_from_slice(path);
             body.extend_from_slice(&(files.len() as u32).to_be_bytes());
-            for (name, KeptFile { digest, executable, stamp }) in files {
+            for (name, KeptFile { digest, stamp }) in files {
                 body.push(name.len() as u8);
                 body.extend_from_slice(name);
                 body.extend_from_slice(&digest.0);
-                body.push(u8::from(*executable));
                 let Stamp { ino, size, mtime, ctime } = stamp;
                 for number in [*ino, *size, mtime.cast_unsigned(), ctime.cast_unsigned()] {
                     body.extend_from_slice(&number.to_be_bytes());
@@ -123,7 +120,6 @@ mod tests {
         let path = dir.path().join("state");
         let kept = |byte: u8| KeptFile {
             digest: Digest([byte; 32]),
-            executable: byte == 1,
             stamp: Stamp { ino: 5, size: 6, mtime: -7, ctime: 8 },
         };
         let files = Files::from([(b"a".to_vec(), kept(1)), (b"b\xff".to_vec(), kept(2))]);

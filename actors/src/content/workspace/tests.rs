@@ -3,7 +3,9 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name, Target, TreeLimits};
+use flotilla_messages::inputs::{
+    Digest, Directory, DirectoryEntry, EntryKind, FileMode, Name, Target, TreeLimits,
+};
 
 use super::*;
 use crate::content::blobs::{BlobStore, Located, Owner};
@@ -116,7 +118,7 @@ fn listing(root: &Path) -> BTreeMap<PathBuf, String> {
         } else if kind.is_symlink() {
             format!("-> {}", fs::read_link(entry.path()).unwrap().display())
         } else {
-            format!("{:o} {}", mode & 0o111, String::from_utf8_lossy(&fs::read(entry.path()).unwrap()))
+            format!("{:o} {}", mode & 0o777, String::from_utf8_lossy(&fs::read(entry.path()).unwrap()))
         };
         found.insert(entry.path().strip_prefix(root).unwrap().to_owned(), what);
     }
@@ -290,7 +292,7 @@ fn what_an_earlier_process_left_is_removed() {
     fs::write(peer.at("test/a.js"), "a torn fi").unwrap();
     let mut peer = peer.restart();
     assert_eq!(peer.update(), counts(0, 3, 11, 0));
-    fs::write(peer.dir.path().join("workspace/state"), "FLWORK\0\x01 nonsense").unwrap();
+    fs::write(peer.dir.path().join("workspace/state"), "FLWORK\0\x02 nonsense").unwrap();
     let mut peer = peer.restart();
     assert_eq!(peer.update(), counts(0, 3, 11, 0));
 }
@@ -411,7 +413,7 @@ fn a_size_that_is_not_the_blobs_is_refused() {
     peer.send();
     let digest = Digest::of(b"engine");
     let EntryKind::Directory { digest: root } =
-        peer.forge(&[("d8", EntryKind::File { digest, size: 0, executable: true })])
+        peer.forge(&[("d8", EntryKind::File { digest, size: 0, mode: FileMode::EXECUTABLE })])
     else {
         unreachable!()
     };
@@ -434,5 +436,16 @@ fn others_cannot_look_into_it() {
     peer.update();
     for name in ["workspace", "blobs"] {
         assert_eq!(fs::metadata(peer.dir.path().join(name)).unwrap().mode() & 0o777, 0o700);
+    }
+}
+
+#[test]
+fn modes_arrive_as_they_are_but_without_setuid_setgid_and_sticky() {
+    let mut peer = demo();
+    for mode in [0o600, 0o444, 0o666, 0o500, 0o654, 0o7775] {
+        fs::set_permissions(peer.client("test/a.js"), fs::Permissions::from_mode(mode)).unwrap();
+        peer.update();
+        assert_eq!(fs::metadata(peer.at("test/a.js")).unwrap().mode() & 0o7777, mode & 0o777);
+        assert_eq!(peer.update(), counts(3, 0, 0, 0));
     }
 }
