@@ -19,6 +19,7 @@ mod hostile;
 mod liar;
 mod liars;
 mod local;
+mod manners;
 mod own_suites;
 mod ports;
 mod redial;

@@ -118,6 +118,11 @@ pub enum LeaseResult {
         /// The reason, for display.
         reason: String,
     },
+    /// No verdict: the test needs a file that peers cannot have. That says nothing about the executor.
+    Unsent {
+        /// The reason, for display.
+        reason: String,
+    },
 }
 
 impl LeaseResult {
@@ -147,7 +152,7 @@ impl LeaseResult {
             }
             Self::Failed(failed) => RemoteEnding::Failed { outcome: failed.outcome, reason: failed.reason },
             Self::Withdrawn => RemoteEnding::Withdrawn,
-            Self::Unable { reason } => RemoteEnding::Unable { reason },
+            Self::Unable { reason } | Self::Unsent { reason } => RemoteEnding::Unable { reason },
         }
     }
 
@@ -156,7 +161,7 @@ impl LeaseResult {
         match self {
             Self::Judged(judged) => Some(judged.case.expectation.allows(judged.run.judgement.outcome)),
             Self::Failed(_) => Some(false),
-            Self::Withdrawn | Self::Unable { .. } => None,
+            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => None,
         }
     }
 }

@@ -8,6 +8,7 @@
 //! | `file` | the digest of one file, and whether the file changed meanwhile |
 //! | `link` | the target that a symbolic link has in the tree |
 //! | `tree` | [`Tree`], and how its directories are made from places |
+//! | `unsent` | [`UnsentInputs`]: what was left out, and the tests that need it |
 //! | `stat_cache` | [`StatCache`]: digests of files that have not changed since they were read |
 //! | `packs` | [`Packs`]: the blobs that a peer lacks, pack by pack |
 //! | `error` | [`ScanError`], [`SendError`] |
@@ -21,9 +22,11 @@ mod stat_cache;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod unsent;
 
 pub use error::{ScanError, SendError};
 pub use packs::Packs;
 pub use scan::{LEFT_OUT, Placed, Selection, scan};
 pub use stat_cache::{SaveError, StatCache};
 pub use tree::{Counts, Source, Tree};
+pub use unsent::UnsentInputs;

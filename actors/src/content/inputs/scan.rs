@@ -18,6 +18,7 @@ use super::file::{self, Stat};
 use super::link;
 use super::stat_cache::{StatCache, StatRecord};
 use super::tree::{Builder, Counts, Source, Tree};
+use super::unsent::UnsentInputs;
 
 /// Names of directories that no test reads and that change all the time. They are not sent.
 pub const LEFT_OUT: [&str; 4] = [".git", ".hg", ".svn", "__pycache__"];
@@ -67,6 +68,7 @@ struct Base {
 enum Shipped {
     Directory,
     Leaf(EntryKind),
+    Unsent(String),
     File { node: EntryKind, source: Source, record: Option<StatRecord>, read: bool },
 }
 
@@ -77,7 +79,7 @@ enum Shipped {
 /// cores.
 ///
 /// # Errors
-/// [`ScanError`] for anything that cannot be sent as it is, with its path.
+/// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
     let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&selection.root))?;
     let mut bases = vec![Base { root: root.clone(), place: PathBuf::new() }];
@@ -97,7 +99,13 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         .into_par_iter()
         .map(|found| {
             let base = &bases[found.base];
-            ship(&found, base, known, &room).map(|shipped| (found.place, shipped))
+            match ship(&found, base, known, &room) {
+                // Not for what is placed: every test needs the engine.
+                Err(error @ (ScanError::Leaves { .. } | ScanError::Special(_))) if found.base == 0 => {
+                    Ok((found.place, Shipped::Unsent(error.to_string())))
+                }
+                shipped => shipped.map(|shipped| (found.place, shipped)),
+            }
         })
         .collect::<Result<_, ScanError>>()?;
 
@@ -105,8 +113,14 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let mut files = BTreeMap::new();
     let mut counts = Counts::default();
     let mut records = Vec::new();
+    let placed = bases.into_iter().skip(1).map(|base| base.place).collect();
+    let mut unsent = UnsentInputs { reasons: BTreeMap::new(), placed };
     for (place, shipped) in shipped {
         let leaf = match shipped {
+            Shipped::Unsent(reason) => {
+                unsent.reasons.insert(place, reason);
+                continue;
+            }
             Shipped::Directory => None,
             Shipped::Leaf(node) => Some(node),
             Shipped::File { node, source, record, read } => {
@@ -126,7 +140,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     }
     cache.absorb(records);
     let (root, directories) = builder.finish()?;
-    Ok(Tree { root, directories, files, counts })
+    Ok(Tree { root, directories, files, counts, unsent })
 }
 
 /// Returns the paths that are not inside any of the others.

@@ -145,7 +145,7 @@ fn two_things_at_one_place_are_refused_unless_they_are_the_same() {
 }
 
 #[test]
-fn links_inside_the_root_are_kept_and_others_are_an_error() {
+fn links_inside_the_root_are_kept_and_others_are_left_out() {
     let files = Files::new(&[("test/a.js", "a"), ("test/deep/b.js", "b")]);
     let link = |target: &str, at: &str| symlink(target, files.path(at)).unwrap();
     link("a.js", "test/near");
@@ -165,11 +165,9 @@ fn links_inside_the_root_are_kept_and_others_are_an_error() {
     assert_eq!(links, expected);
     for target in ["/etc/passwd", "../../..", "../../../../etc", "deep/../../../x", "/nowhere/at/all"] {
         link(target, "test/deep/bad");
-        let error = files.scan(&["test"]).unwrap_err();
-        assert!(
-            matches!(&error, ScanError::Leaves { path, .. } if *path == files.path("test/deep/bad")),
-            "{error}"
-        );
+        let without = files.scan(&["test"]).unwrap();
+        assert_eq!(without.root, tree.root);
+        assert!(without.unsent.reason("test/deep/bad".as_ref()).unwrap().contains(target));
         fs::remove_file(files.path("test/deep/bad")).unwrap();
     }
 }
@@ -178,7 +176,13 @@ fn links_inside_the_root_are_kept_and_others_are_an_error() {
 fn a_selected_link_out_of_the_root_is_not_followed() {
     let files = Files::new(&[("test/a.js", "a")]);
     symlink("/etc", files.path("etc")).unwrap();
-    assert!(matches!(files.scan(&["etc"]), Err(ScanError::Leaves { .. })));
+    let placed = vec![Placed { source: files.path("test/a.js"), place: "etc/d8".into() }];
+    let tree = scan(&Selection { placed, ..files.choose(&["etc"]) }, &mut StatCache::load("/nowhere/cache"))
+        .unwrap();
+    assert_eq!(lines(&tree), ["/", "etc/", "etc/d8 a"]);
+    let barred =
+        ["etc/passwd", "etc/d8", "etcetera"].map(|place| tree.unsent.reason(place.as_ref()).is_some());
+    assert_eq!(barred, [true, false, false]);
     assert!(matches!(files.scan(&["../x"]), Err(ScanError::Outside(_))));
     assert!(matches!(files.scan(&["/etc"]), Err(ScanError::Outside(_))));
     let error = files.scan(&["gone"]).unwrap_err().to_string();
@@ -186,13 +190,15 @@ fn a_selected_link_out_of_the_root_is_not_followed() {
 }
 
 #[test]
-fn a_pipe_is_refused_and_repositories_are_left_out() {
+fn pipes_and_repositories_are_left_out() {
     let files = Files::new(&[("test/a.js", "a"), ("test/.git/HEAD", "x"), ("test/x/__pycache__/y", "x")]);
     assert_eq!(lines(&files.scan(&["test"]).unwrap()), ["/", "test/", "test/a.js a", "test/x/"]);
     let fifo = files.path("test/pipe");
     rustix::fs::mknodat(rustix::fs::CWD, &fifo, rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU, 0)
         .unwrap();
-    assert!(matches!(files.scan(&["test"]), Err(ScanError::Special(path)) if path == fifo));
+    let tree = files.scan(&["test"]).unwrap();
+    assert_eq!(lines(&tree), ["/", "test/", "test/a.js a", "test/x/"]);
+    assert!(tree.unsent.notice().unwrap().contains("test/pipe: not a file"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
 
 use super::error::ScanError;
+use super::unsent::UnsentInputs;
 
 /// The files of a run as a Merkle tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub struct Tree {
     pub files: BTreeMap<Digest, Source>,
     /// The results of the scan.
     pub counts: Counts,
+    /// What was selected, but cannot be sent.
+    pub unsent: UnsentInputs,
 }
 
 impl Tree {

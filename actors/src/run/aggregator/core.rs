@@ -166,7 +166,7 @@ fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attem
             differs_on,
             earlier,
         }),
-        LeaseResult::Withdrawn | LeaseResult::Unable { .. } => None,
+        LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => None,
     }
 }
 

@@ -44,7 +44,7 @@ impl Attempt {
         match &self.ending {
             LeaseResult::Judged(judged) => judged.case.retries,
             LeaseResult::Failed(failed) => failed.case.as_ref()?.retries,
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } => None,
+            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => None,
         }
     }
 }

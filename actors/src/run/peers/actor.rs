@@ -169,6 +169,9 @@ impl Peers {
     fn bring_in(&mut self, tree: Tree, context: &mut Context<Self>) {
         let counts = tree.counts;
         log::info!("inputs: {} files, {} bytes, {} files read", counts.files, counts.bytes, counts.read);
+        if let Some(notice) = tree.unsent.notice() {
+            self.aggregator.do_send(AggregatorMsg::notice(notice));
+        }
         let maker = match CaseMaker::start(Arc::clone(&self.cases)) {
             Ok(maker) => maker,
             Err(error) => {

@@ -461,6 +461,11 @@ impl Handler<MadeCases> for PeerProxy {
     type Result = ();
 
     fn handle(&mut self, MadeCases(made): MadeCases, context: &mut Self::Context) {
+        for (lease, case) in &made {
+            if let Some(reason) = case.as_ref().ok().and_then(|case| self.job.tree.unsent.bars(case)) {
+                self.input(Input::Unsent(*lease, reason.to_owned()), context);
+            }
+        }
         self.input(Input::Made(made), context);
     }
 }

@@ -70,6 +70,8 @@ pub enum Input {
     Assign(Vec<Lease>),
     /// The cases of some leases are made, in the order of the leases.
     Made(Vec<(LeaseId, Made)>),
+    /// The case of this lease must not be sent, for this reason. Comes before [`Input::Made`].
+    Unsent(LeaseId, String),
     /// The scheduler withdraws these leases.
     Withdraw(Vec<LeaseId>),
     /// The scheduler gives this peer up, or the run is over.
@@ -208,6 +210,12 @@ impl Core {
             Input::Took(bytes) => self.stall.took(bytes),
             Input::Fetches(bytes) => self.stall.fetches(bytes),
             Input::Made(made) => self.made(made, effects),
+            Input::Unsent(lease, reason) => {
+                if self.leases.remove(&lease).is_some() {
+                    let ending = LeaseResult::Unsent { reason };
+                    effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
+                }
+            }
             Input::Withdraw(leases) => self.withdraw(leases, effects),
             Input::Stop => self.stop(effects),
         }

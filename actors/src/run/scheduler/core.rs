@@ -283,13 +283,18 @@ impl Core {
             return;
         }
         match ending {
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } if self.confirmations.has(leased.index) => {
+            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. }
+                if self.confirmations.has(leased.index) =>
+            {
                 self.release(leased.index, effects);
             }
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } if self.reruns.has(leased.index) => {
+            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. }
+                if self.reruns.has(leased.index) =>
+            {
                 self.end_reruns_of(leased.index, effects);
             }
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } if self.ending.has_begun() => {}
+            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. }
+                if self.ending.has_begun() => {}
             // The executor returned the test without being asked. It still has to run.
             LeaseResult::Withdrawn if alone => {
                 let executors = &self.executors;
@@ -299,6 +304,7 @@ impl Core {
             }
             LeaseResult::Withdrawn => {}
             LeaseResult::Unable { reason } => self.was_unable(&leased, alone, reason, effects),
+            LeaseResult::Unsent { reason } => self.was_unsent(&leased, alone, &reason, effects),
             ending => {
                 let times = self.times(now, &leased, &ending);
                 self.result(&leased, ending, times, effects);

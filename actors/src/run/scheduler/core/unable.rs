@@ -12,6 +12,8 @@ use crate::run::scheduler::unrun_verdicts::Unrun;
 /// A peer that answers this many consecutive leases with
 /// [`LeaseResult::Unable`](crate::execution::executor::LeaseResult::Unable) gets no more tests.
 const MOST_UNABLE: u32 = 3;
+/// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
+const MOST_UNSENT: usize = 1000;
 
 impl Core {
     /// Handles a test that an executor cannot run. If this machine cannot run it, the test fails, as it would without
@@ -36,6 +38,34 @@ impl Core {
         let Some(executor) = self.executors.get_mut(leased.executor) else { return };
         executor.unable += 1;
         let worn_out = executor.unable >= MOST_UNABLE;
+        self.leave_to_others(leased, alone, &peer, &reason);
+        if worn_out {
+            self.quarantine(peer, &reason, effects);
+        }
+    }
+
+    /// Handles a test that cannot be sent to a peer.
+    pub(super) fn was_unsent(
+        &mut self,
+        leased: &Leased,
+        alone: bool,
+        reason: &str,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Place::Peer(peer) = self.executors.place(leased.executor) else {
+            return self.was_unable(leased, alone, reason.to_owned(), effects);
+        };
+        self.leave_to_others(leased, alone, &peer, reason);
+        if self.refusals.waiting() > MOST_UNSENT {
+            self.quarantine(
+                peer,
+                &format!("more than {MOST_UNSENT} tests need files that it lacks: {reason}"),
+                effects,
+            );
+        }
+    }
+
+    fn leave_to_others(&mut self, leased: &Leased, alone: bool, peer: &str, reason: &str) {
         self.leases.count_attempt(leased.index, leased.attempt);
         self.refusals.add(leased.index, leased.executor, format!("{peer}: {reason}"));
         if alone {
@@ -43,9 +73,6 @@ impl Core {
             let reasons = || refusals.reasons(leased.index).map(|(_, reason)| reason.to_owned()).collect();
             self.explanations.set_reason(leased.index, || Why::Unable { reasons: reasons() });
             self.refusals.wait(leased.index);
-        }
-        if worn_out {
-            self.quarantine(peer, &reason, effects);
         }
     }
 
@@ -63,7 +90,10 @@ impl Core {
             return;
         }
         for index in self.refusals.take_waiting() {
-            if self.executors.iter().any(|(executor, _)| !self.refusals.has(index, executor)) {
+            // This machine is an executor even if it runs no tests.
+            let peers = || self.executors.iter().filter(|(_, executor)| !executor.is_local());
+            let all_tried = peers().count() > 0 && peers().all(|(peer, _)| self.refusals.has(index, peer));
+            if !all_tried || self.executors.has_local() {
                 self.refusals.wait(index);
                 continue;
             }

@@ -1,0 +1,53 @@
+//! Inputs that another machine cannot have: links that lead out of the root, pipes, sockets and devices.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::content::TestContent;
+use flotilla_messages::{Arg, Program, TestCase};
+
+/// What was left out of a tree. The tests that name it are not sent either.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnsentInputs {
+    /// The reason for each place.
+    pub(super) reasons: BTreeMap<PathBuf, String>,
+    /// The places of inputs from elsewhere. They are in the tree even if the way to them is a link here.
+    pub(super) placed: Vec<PathBuf>,
+}
+
+impl UnsentInputs {
+    /// Returns why this test cannot run on a peer. Only the files that its case names are known.
+    pub fn bars(&self, case: &TestCase) -> Option<&str> {
+        if self.reasons.is_empty() {
+            return None;
+        }
+        let setup = case.setup.as_deref();
+        let programs = setup.map(|setup| &setup.program).into_iter().chain([&case.program]);
+        let shells = programs.filter_map(|program| match program {
+            Program::Shell(shell) => Some(shell),
+            Program::Builtin => None,
+        });
+        let others =
+            shells.chain(setup.into_iter().flat_map(|setup| &setup.args)).filter_map(|arg| match arg {
+                Arg::Path(path) | Arg::Embedded { path, .. } => Some(path),
+                Arg::Text(_) | Arg::Compiled | Arg::Harness => None,
+            });
+        TestContent::of(case).files.iter().chain(others).find_map(|file| self.reason(Path::new(file)))
+    }
+
+    /// Returns why this place, or a link on the way to it, was left out.
+    pub(super) fn reason(&self, place: &Path) -> Option<&str> {
+        let reason = place.ancestors().find_map(|above| self.reasons.get(above))?;
+        (!self.placed.iter().any(|placed| place.starts_with(placed))).then_some(reason)
+    }
+
+    /// Returns one line for the user, if anything was left out.
+    pub fn notice(&self) -> Option<String> {
+        let mut reasons = self.reasons.keys().filter_map(|place| self.reason(place));
+        let first = reasons.next()?;
+        Some(match reasons.count() {
+            0 => format!("{first}; peers get no test that names it"),
+            more => format!("{first}; peers get no test that names it, or {more} more like it"),
+        })
+    }
+}
