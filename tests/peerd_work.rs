@@ -72,6 +72,31 @@ async fn scripts_run_on_the_peers_own_shell_with_its_owners_variables() {
 }
 
 #[actix_rt::test]
+async fn the_log_names_the_first_tests_that_cannot_be_started_and_why() {
+    let (peer, _own, mut client) = connected("").await;
+    let files = Files::new(&[]);
+    files.put("bin/foreign", "#!/no/such/loader\n", 0o755);
+    files.put("bin/plain", "", 0o644);
+    client.ready(&files).await;
+    for (number, name) in (0..12).zip(["foreign", "plain"].into_iter().cycle()) {
+        let mut lease = lease(number, &format!("{name}{number}\nforged"));
+        lease.case.program = Program::Shell(Arg::Path(format!("bin/{name}")));
+        client.say(WorkMessage::Assign(vec![lease]));
+        client.endings(1).await;
+    }
+    client.done().await;
+    until("the job is over", || peer.log().contains("12 did not"));
+    let log = peer.log();
+    let lines: Vec<_> = log.lines().filter(|line| line.contains("cannot run ")).collect();
+    assert_eq!(lines.len(), 10, "{log}");
+    assert!(
+        ["foreign0", "bin/foreign", "its interpreter"].iter().all(|part| lines[0].contains(part)),
+        "{log}"
+    );
+    assert!(["plain1", "bin/plain", "not executable"].iter().all(|part| lines[1].contains(part)), "{log}");
+}
+
+#[actix_rt::test]
 async fn no_test_outlives_a_daemon_that_is_killed() {
     let (peer, own, mut client) = connected("").await;
     let files =

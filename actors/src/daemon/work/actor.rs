@@ -381,7 +381,7 @@ impl Handler<ExecutorEvent> for WorkSession {
     type Result = ();
 
     fn handle(&mut self, ExecutorEvent { kind: what, .. }: ExecutorEvent, context: &mut Self::Context) {
-        self.mishaps.note(&what);
+        self.mishaps.note(self.client.key, &what);
         let input = match what {
             ExecutorEventKind::Started { lease, name, .. } => Input::Started { lease: lease.0, name },
             // Only proxies emit this event.
