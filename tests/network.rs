@@ -165,3 +165,23 @@ fn a_peer_that_is_killed_during_a_run_costs_no_verdict() {
     assert!(ran.stdout().contains("40 tests: "), "{}", ran.all());
     support::until("nothing is left", || tree.processes().is_empty());
 }
+
+#[test]
+fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
+    let (peer, own) = two();
+    own.start(&[]);
+    let address = peer.ports().unwrap().work.to_string();
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let shown_after_run = |code| {
+        let ran = Ran(runner(&own, &tree.root(), &["--local-jobs=0", "--peer", &address]).output().unwrap());
+        assert_eq!(ran.code(), Some(code), "{}", ran.all());
+        let shown = own.done(&["peers"]);
+        let is_refusal = |line: &str| line.starts_with("  last refused a run on ") && line.contains("blobs");
+        assert!(shown.lines().any(is_refusal), "{shown}");
+        own.done(&["peers", "--json"]).contains(r#""refuses_every_run":true"#)
+    };
+    std::fs::write(peer.path("blobs"), "in the way of the store").unwrap();
+    assert_eq!([5, 5].map(shown_after_run), [false, true]);
+    std::fs::remove_file(peer.path("blobs")).unwrap();
+    assert!(!shown_after_run(0));
+}

@@ -178,6 +178,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            refusal: None,
             performance: None,
             name: Some(name.to_owned()),
         }

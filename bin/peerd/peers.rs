@@ -2,9 +2,11 @@
 
 use flotilla_actors::run::proxy::shown_address;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
+use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView, RunRefusal};
 use flotilla_messages::port::status::Load;
 use serde::Serialize;
+
+use crate::format::date;
 
 /// One line of `peers --json`.
 #[derive(Serialize)]
@@ -41,6 +43,8 @@ pub struct PeerJson<'a> {
     remedy: Option<&'a str>,
     /// Its speed, in thousandths of this machine's.
     performance: Option<u32>,
+    refuses_every_run: bool,
+    last_refusal: Option<&'a RunRefusal>,
 }
 
 /// How busy a machine is.
@@ -92,6 +96,8 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             reason: peer.obstacle.as_deref(),
             remedy: peer.remedy.as_deref(),
             performance: peer.performance,
+            refuses_every_run: constant_refusal(peer).is_some(),
+            last_refusal: peer.refusal.as_ref(),
         }
     }
 }
@@ -169,7 +175,8 @@ fn row(peer: &PeerView) -> [String; 4] {
         .map(|text| text.parse().map_or_else(|_| text.to_owned(), |address| shown_address(&address)));
     let ready = || peer.load.map_or_else(|| "ready".to_owned(), |load| format!("ready, {}", busy(load)));
     let jobs = peer.jobs.map(jobs).unwrap_or_default();
-    let state = unusable(peer).unwrap_or_else(ready);
+    let refusing = || constant_refusal(peer).map(|last| format!("refuses every run: {}", last.reason));
+    let state = unusable(peer).or_else(refusing).unwrap_or_else(ready);
     [peer.name.clone().unwrap_or_else(|| peer.fingerprint.short()), address.unwrap_or_default(), jobs, state]
 }
 
@@ -178,6 +185,11 @@ fn unusable(peer: &PeerView) -> Option<String> {
     let obstacle = peer.obstacle.as_deref()?;
     let remedy = peer.remedy.as_ref().map(|remedy| format!("; {remedy}")).unwrap_or_default();
     Some(format!("{obstacle}{remedy}"))
+}
+
+/// The last refusal of a peer that refuses every run.
+fn constant_refusal(peer: &PeerView) -> Option<&RunRefusal> {
+    peer.refusal.as_ref().filter(|last| last.is_constant())
 }
 
 fn jobs(jobs: u16) -> String {
@@ -198,7 +210,14 @@ fn paragraph(peer: &PeerView) -> String {
         [through @ .., _] => format!("trusts this machine through {}", joined(through)),
     });
     line(&link(peer));
-    line(&unusable(peer).map_or_else(|| "usable".to_owned(), |why| format!("not usable: {why}")));
+    line(&match (unusable(peer), constant_refusal(peer)) {
+        (Some(why), _) => format!("not usable: {why}"),
+        (None, Some(last)) => format!("refuses every run ({} in a row)", last.in_a_row),
+        (None, None) => "usable".to_owned(),
+    });
+    if let Some(RunRefusal { time, reason, .. }) = &peer.refusal {
+        line(&format!("last refused a run on {}: {reason}", date(*time)));
+    }
     text
 }
 

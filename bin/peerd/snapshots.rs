@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    HeardView, LinkFailure, LinkView, Overview, PeerView, PortView, RefusalView,
+    HeardView, LinkFailure, LinkView, Overview, PeerView, PortView, RefusalView, RunRefusal,
 };
 use flotilla_messages::port::status::Load;
 use insta::assert_snapshot;
@@ -83,6 +83,7 @@ fn usable() -> PeerView {
         remedy: None,
         replaced: false,
         inherits: None,
+        refusal: None,
     }
 }
 
@@ -171,4 +172,13 @@ fn peers_for_people() {
 #[test]
 fn peers_for_programs() {
     assert_snapshot!(peers::json(&known()).replace(",\"", ",\n\""));
+}
+
+#[test]
+fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
+    let refusal = Some(RunRefusal { time: 0, reason: "no space".into(), in_a_row: 3 });
+    let known = [PeerView { refusal, ..usable() }];
+    let end = "  refuses every run (3 in a row)\n  last refused a run on 1970-01-01 00:00 UTC: no space\n";
+    assert!(peers::text(&known, false).ends_with(end));
+    assert!(peers::table(&known).ends_with("  refuses every run: no space\n"));
 }

@@ -430,6 +430,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            refusal: None,
         };
         let mut peers = vec![
             peer(1, 4, 2, Some(9000)),

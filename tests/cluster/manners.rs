@@ -1,4 +1,4 @@
-//! What users are told when inputs cannot be sent, or a peer does not take them.
+//! What users are told when inputs cannot be sent.
 
 use std::os::unix::fs::symlink;
 

@@ -72,6 +72,13 @@ pub enum Question {
         /// What the runner observed.
         reason: String,
     },
+    /// This peer has refused a run, or has run a test of it.
+    InformService {
+        /// The peer's fingerprint.
+        peer: Fingerprint,
+        /// The reason that it gave; `None`: it has run a test.
+        refusal: Option<String>,
+    },
     /// The speed of this peer relative to this machine.
     UpdatePerformance {
         /// The peer's fingerprint.
@@ -388,4 +395,25 @@ pub struct PeerView {
     /// The key approved on this machine that it has replaced, if it is trusted only for that.
     #[serde(default)]
     pub inherits: Option<Fingerprint>,
+    /// The last time that it refused a run of this machine. That is no obstacle: the next run may be another kind.
+    #[serde(default)]
+    pub refusal: Option<RunRefusal>,
+}
+
+/// A peer's last refusal of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunRefusal {
+    /// When it refused, in seconds since 1970.
+    pub time: u64,
+    /// The reason that it gave.
+    pub reason: String,
+    /// Number of refusals since it last ran a test.
+    pub in_a_row: u32,
+}
+
+impl RunRefusal {
+    /// Whether the peer counts as refusing every run.
+    pub fn is_constant(&self) -> bool {
+        self.in_a_row >= 2
+    }
 }

@@ -20,7 +20,9 @@ use super::durations::{Changes, Durations};
 use super::host_load::{self, HostLoad};
 use crate::daemon::DaemonEvent;
 use crate::daemon::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
-use crate::daemon::registry::{GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, Unresponsive};
+use crate::daemon::registry::{
+    GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, ServiceReport, Unresponsive,
+};
 use crate::daemon::status::{GetListenerState, ListenerState, OwnLoad, StatusHandler};
 use crate::daemon::work::{Claimed, ClientLoad, CountClients, WorkHandler};
 use crate::history::{DurationStore, Restored, Stored};
@@ -176,6 +178,11 @@ impl LocalHandler {
                 let reason = untrusted_text(reason, SHORT);
                 log::info!(target: "local", "a runner reports that {peer} is not responding: {reason}");
                 self.dependencies.registry.do_send(Unresponsive(peer));
+                Answer::Done
+            }
+            Question::InformService { peer, refusal } => {
+                let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
+                self.dependencies.registry.do_send(ServiceReport { key: peer, refusal });
                 Answer::Done
             }
             Question::UpdatePerformance { peer, permille } => {

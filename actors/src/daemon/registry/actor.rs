@@ -17,7 +17,7 @@ use super::twins::replaced_but_present;
 use super::view::{Viewpoint, view};
 use crate::daemon::DaemonEvent;
 use crate::daemon::status::{DialPeer, Doubt, LinkReport};
-use crate::kit::{DeathWatch, reactor_now};
+use crate::kit::{DeathWatch, reactor_now, unix_seconds};
 use crate::net::discovery::{Census, Discovery, GetCensus, Notice, OwnState};
 use crate::net::membership::Peer;
 use crate::trust::{Decision, GetStandings, Standings, TrustInput, TrustStore, TrustedKeys};
@@ -100,6 +100,16 @@ pub struct SetPairing(pub bool);
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Unresponsive(pub Fingerprint);
+
+/// A report from a runner that this peer has refused its run, or has run a test of it.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct ServiceReport {
+    /// The key of the peer.
+    pub key: Fingerprint,
+    /// The reason, if it has refused.
+    pub refusal: Option<String>,
+}
 
 /// A report from a runner about the speed of this peer.
 #[derive(Clone, Copy, Debug, Message)]
@@ -240,6 +250,14 @@ impl Handler<Unresponsive> for PeerRegistry {
 
     fn handle(&mut self, Unresponsive(key): Unresponsive, _: &mut Self::Context) {
         self.doubt.do_send(Doubt(key));
+    }
+}
+
+impl Handler<ServiceReport> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, ServiceReport { key, refusal }: ServiceReport, context: &mut Self::Context) {
+        self.handle(Input::Service { key, time: unix_seconds(), refusal }, context);
     }
 }
 

@@ -55,6 +55,15 @@ pub enum Input {
     Decision(Decision),
     /// What happened to a link.
     Link(LinkReport),
+    /// A peer has refused a run, or has run a test of it.
+    Service {
+        /// The peer's key.
+        key: Fingerprint,
+        /// The time in seconds since 1970.
+        time: u64,
+        /// The reason, if it has refused.
+        refusal: Option<String>,
+    },
     /// A runner has measured how fast a peer is.
     Performance {
         /// The peer's key.
@@ -181,6 +190,9 @@ impl Core {
             Input::Pairing(pairing) => {
                 self.state.pairing = pairing;
                 effects.push(Effect::Announce(self.state));
+            }
+            Input::Service { key, time, refusal } => {
+                self.table.change(now, key, |seen| seen.served(time, refusal));
             }
             Input::Performance { key, permille } => {
                 self.table.change(now, key, |seen| seen.performance = Some(permille));

@@ -18,7 +18,7 @@ mod view;
 
 pub use actor::{
     GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot, Performance,
-    SetDiscovery, SetPairing, ThisMachine, Unresponsive,
+    ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
 };
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};

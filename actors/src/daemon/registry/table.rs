@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::LinkView;
+use flotilla_messages::port::local::{LinkView, RunRefusal};
 use flotilla_messages::port::status::Load;
 use flotilla_messages::wire::Hello;
 
@@ -33,6 +33,8 @@ pub struct PeerRecord {
     pub load: Option<Load>,
     /// Its speed as reported by runners, in thousandths of one job slot of this machine.
     pub performance: Option<u32>,
+    /// Its last refusal of a run, as reported by runners.
+    pub refusal: Option<RunRefusal>,
     /// The address of its Work port when that was checked last, and why the port did not answer.
     pub checked: Option<(SocketAddr, Option<String>)>,
     /// When this record was last changed.
@@ -40,6 +42,16 @@ pub struct PeerRecord {
 }
 
 impl PeerRecord {
+    /// Records that the peer has refused a run at this time, in seconds since 1970, or else that it has run a test.
+    pub fn served(&mut self, time: u64, refusal: Option<String>) {
+        if let Some(reason) = refusal {
+            let in_a_row = self.refusal.as_ref().map_or(1, |last| last.in_a_row.saturating_add(1));
+            self.refusal = Some(RunRefusal { time, reason, in_a_row });
+        } else if let Some(last) = &mut self.refusal {
+            last.in_a_row = 0;
+        }
+    }
+
     /// Whether the peer is present, as far as a link or discovery shows.
     pub fn is_present(&self) -> bool {
         self.is_linked() || (self.peer.is_some() && self.gone.is_none())

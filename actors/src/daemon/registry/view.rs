@@ -67,6 +67,7 @@ pub fn view(
         replaced: standing
             .is_some_and(|standing| standing.trust.as_ref().is_err_and(Obstacle::is_replacement)),
         inherits: standing.and_then(|standing| standing.inherits),
+        refusal: seen.refusal.clone(),
         performance: seen.performance,
         name: label.and_then(|label| label.name.shown()).or_else(named),
     }

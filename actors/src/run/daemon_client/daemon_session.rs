@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::{MOST_DURATIONS, PeerView, Question, TestDuration};
+use flotilla_messages::port::local::{LONGEST_TEXT, MOST_DURATIONS, PeerView, Question, TestDuration};
+use flotilla_messages::untrusted::untrusted_text;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -67,6 +68,12 @@ impl DaemonSession {
     /// Reports the speed of this peer, see [`Question::UpdatePerformance`].
     pub fn update_performance(&self, peer: Fingerprint, permille: u32) {
         self.request(Request::SendMessage(Question::UpdatePerformance { peer, permille }));
+    }
+
+    /// Reports that this peer has refused the run for this reason, or else that it has run a test.
+    pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
+        let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
+        self.request(Request::SendMessage(Question::InformService { peer, refusal }));
     }
 
     /// Reports that this peer did not answer.
@@ -234,6 +241,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            refusal: None,
         }
     }
 

@@ -294,11 +294,17 @@ impl Handler<ProxyEvent> for Peers {
         | ProxyEvent::Caveat { executor, .. }
         | ProxyEvent::Worked { executor }
         | ProxyEvent::Waits { executor, .. }
+        | ProxyEvent::Service { executor, .. }
         | ProxyEvent::Over { executor, .. }
         | ProxyEvent::Sending { executor, .. }) = event;
         let Some(&peer) = self.executors.get(&executor) else { return };
         match event {
             _ if self.over => {}
+            ProxyEvent::Service { key, refusal, .. } => {
+                if let Some(daemon) = &self.options.daemon {
+                    daemon.inform_service(key, refusal.as_deref());
+                }
+            }
             ProxyEvent::Sending { sent, total, .. } => {
                 let Some(peer) = self.core.name(peer).map(str::to_owned) else { return };
                 self.aggregator.do_send(AggregatorMsg::Event(EventKind::Sending { peer, sent, total }));

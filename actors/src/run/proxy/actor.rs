@@ -111,6 +111,15 @@ pub enum ProxyEvent {
         /// What that means for tests.
         caveat: &'static str,
     },
+    /// The peer has refused the run, or has run a test of it.
+    Service {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+        /// The key that the peer showed.
+        key: Fingerprint,
+        /// The peer's own words, if it has refused.
+        refusal: Option<String>,
+    },
     /// The peer has sent its first result since it joined.
     Worked {
         /// The executor number of the proxy.
@@ -211,6 +220,12 @@ impl PeerProxy {
     /// Returns the key that the peer showed, if a link was up.
     fn key(&self) -> Option<Fingerprint> {
         self.peer.map(|(key, _)| key)
+    }
+
+    fn report_service(&self, refusal: Option<String>) {
+        if let Some(key) = self.key() {
+            self.job.owner.do_send(ProxyEvent::Service { executor: self.executor, key, refusal });
+        }
     }
 
     fn send_packet(&mut self, context: &mut Context<Self>) {
@@ -387,7 +402,10 @@ impl CoreActor for PeerProxy {
             Effect::Waits { ahead } => {
                 self.job.owner.do_send(ProxyEvent::Waits { executor: self.executor, ahead });
             }
-            Effect::Worked => self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor }),
+            Effect::Worked => {
+                self.report_service(None);
+                self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor });
+            }
             Effect::News(what) => {
                 self.job.news.do_send(ExecutorEvent { executor: self.executor, kind: what });
             }
@@ -430,6 +448,10 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                     self.job.owner.do_send(ProxyEvent::Caveat { executor: self.executor, caveat });
                 }
                 Input::Up
+            }
+            LinkEvent::Message(WorkMessage::Refused { reason }) if !self.core.is_over() => {
+                self.report_service(Some(reason.clone()));
+                Input::Said(WorkMessage::Refused { reason })
             }
             LinkEvent::Message(message) => Input::Said(message),
             LinkEvent::Suspected => Input::Suspected(true),
