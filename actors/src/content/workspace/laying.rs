@@ -9,18 +9,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flotilla_messages::inputs::{
-    Digest, DirectoryEntry, EntryKind, Hasher, Survey, SurveyedDirectory, Unpacked,
-};
+use flotilla_messages::inputs::{Digest, DirectoryEntry, EntryKind, Survey, SurveyedDirectory, Unpacked};
 use rayon::prelude::*;
 use rustix::io::Errno;
 
 use super::confined::{self, Trash, enter, put_link};
 use super::error::WorkspaceError;
+use super::shelf::SLACK;
 use super::state::{FileTable, Files, KeptFile};
 use crate::content::blobs::{BlobStore, Located, PackName};
+use crate::content::damage::{copy_and_digest, digest_of, is_damage};
 
-const BUFFER: usize = 128 << 10;
 /// The number of files of one directory that a thread writes at a time.
 const AT_A_TIME: usize = 16;
 
@@ -74,11 +73,8 @@ struct FileToWrite<'a> {
 enum FileContent<'a> {
     /// The content, whose digest has been verified.
     Bytes(&'a [u8]),
-    Blob {
-        path: &'a Path,
-        size: u64,
-        verified: bool,
-    },
+    /// A file of the store, which may be damaged.
+    Blob { path: &'a Path, size: u64 },
 }
 
 /// The result of writing a file.
@@ -116,6 +112,12 @@ impl Laying {
     /// Returns the tree that is being laid out.
     pub fn tree(&self) -> &Survey {
         &self.tree
+    }
+
+    /// Returns about how many bytes on disk the files take that are still to be written.
+    pub fn bytes_left(&self) -> u64 {
+        let sizes = self.wanted.values().flatten().filter_map(|spot| size(self.entry(*spot)?));
+        sizes.map(|size| size + SLACK).sum()
     }
 
     pub(super) fn into_parts(self) -> (Trash, FileTable, Updated) {
@@ -159,14 +161,18 @@ impl Laying {
                 continue;
             };
             let actual = located.size();
-            for claimed in spots.iter().filter_map(|spot| size(self.entry(*spot)?)) {
-                if claimed != actual {
+            let mut claims = spots.iter().filter_map(|spot| size(self.entry(*spot)?));
+            if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
+                // Either the tree lies or the file is damaged. A lie must not cost other clients their blob.
+                if store.check(digest)? {
                     return Err(WorkspaceError::Size { digest: *digest, claimed, actual });
                 }
+                missing.push(*digest);
+                continue;
             }
             match located {
                 Located::Packed { pack, .. } => packs.entry(pack).or_default().push(*digest),
-                Located::File { path, size, verified } => files.push((*digest, path, size, verified)),
+                Located::File { path, size } => files.push((*digest, path, size)),
             }
         }
         if !missing.is_empty() {
@@ -179,21 +185,17 @@ impl Laying {
             self.write_all(digests.iter().filter_map(|digest| Some((*digest, blob(digest)?))))?;
         }
         let mut jobs = Vec::new();
-        for (digest, path, size, verified) in &files {
-            let content = FileContent::Blob { path, size: *size, verified: *verified };
+        for (digest, path, size) in &files {
+            let content = FileContent::Blob { path, size: *size };
             let spots = self.wanted.remove(digest).unwrap_or_default();
             jobs.extend(spots.into_iter().map(|spot| FileToWrite { spot, digest: *digest, content }));
         }
-        let damaged = self.write(jobs)?;
-        for (digest, ..) in &files {
-            if damaged.contains(digest) {
-                store.damaged(digest);
-                missing.push(*digest);
-            } else {
-                store.verified(digest);
-            }
+        for digest in self.write(jobs)? {
+            store.damaged(&digest);
+            missing.push(digest);
         }
         missing.sort_unstable();
+        missing.dedup();
         Ok(missing)
     }
 
@@ -232,16 +234,15 @@ impl Laying {
                     EntryKind::Symlink { target } => {
                         updated.removed += u64::from(put_link(&opened, name, target, trash).map_err(failed)?);
                     }
-                    EntryKind::File { digest, executable, .. } => {
+                    EntryKind::File { digest, mode, .. } => {
                         let there = match names.binary_search_by(|other| other[..].cmp(name)) {
                             Ok(_) => confined::stat(&opened, name).map_err(failed)?,
                             Err(_) => None,
                         };
                         let kept = before.and_then(|before| before.get(name)).filter(|kept| {
                             kept.digest == *digest
-                                && kept.executable == *executable
                                 && there.is_some_and(|stat| {
-                                    confined::is_file(&stat, confined::file_mode(*executable))
+                                    confined::is_file(&stat, mode.bits().into())
                                         && confined::stamp(&stat) == kept.stamp
                                         && owner.is_none_or(|owner| stat.st_uid == owner)
                                 })
@@ -306,11 +307,10 @@ impl Laying {
         let place = jobs.first().and_then(|job| self.tree.directories.get(job.spot.directory));
         let directory =
             place.ok_or(Errno::NOENT).and_then(|place| confined::open_path(&self.root, &place.path));
-        let mut buffer = Vec::new();
-        let mut write = |job: &FileToWrite<'j>| -> io::Result<Written> {
+        let write = |job: &FileToWrite<'j>| -> io::Result<Written> {
             let directory = directory.as_ref().map_err(|error| *error)?;
             let entry = self.entry(job.spot).ok_or(Errno::NOENT)?;
-            write_file(directory, entry, job, &mut buffer, &self.share_blocks, self.owner)
+            write_file(directory, entry, job, &self.share_blocks, self.owner)
         };
         let write = |job: &FileToWrite<'j>| {
             let written = write(job).map_err(|error| {
@@ -348,59 +348,41 @@ fn write_file(
     directory: &OwnedFd,
     entry: &DirectoryEntry,
     job: &FileToWrite<'_>,
-    buffer: &mut Vec<u8>,
     share_blocks: &AtomicBool,
     owner: Option<u32>,
 ) -> io::Result<Written> {
-    let EntryKind::File { executable, .. } = entry.node else { return Err(Errno::INVAL.into()) };
+    let EntryKind::File { mode, .. } = entry.node else { return Err(Errno::INVAL.into()) };
+    let mode = mode.bits().into();
     let name = entry.name.as_bytes();
     let done = |file: &File| -> io::Result<Written> {
         confined::give(file, owner)?;
-        let stamp = confined::finish(file, executable)?;
-        Ok(Written::Done(KeptFile { digest: job.digest, executable, stamp }))
+        let stamp = confined::finish(file, mode)?;
+        Ok(Written::Done(KeptFile { digest: job.digest, stamp }))
     };
-    let (path, size, verified) = match job.content {
+    let (path, size) = match job.content {
         FileContent::Bytes(bytes) => {
-            let mut file = confined::create(directory, name, executable)?;
+            let mut file = confined::create(directory, name, mode)?;
             file.write_all(bytes)?;
             return done(&file);
         }
-        FileContent::Blob { path, size, verified } => (path, size, verified),
+        FileContent::Blob { path, size } => (path, size),
     };
-    let mut blob = match File::open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Written::Damaged),
+    let blob = match File::open(path) {
+        Err(error) if is_damage(&error) => return Ok(Written::Damaged),
         blob => blob?,
     };
-    let mut file = confined::create(directory, name, executable)?;
-    // A blob that has not been verified must be read anyway, so it is copied and verified in one pass.
-    let shared = verified && share_blocks.load(Ordering::Relaxed) && {
-        let shared = rustix::fs::ioctl_ficlone(&file, &blob).is_ok();
-        if !shared {
-            share_blocks.store(false, Ordering::Relaxed);
-        }
-        shared
+    let file = confined::create(directory, name, mode)?;
+    // One byte more shows that the file is too long.
+    let bytes = (&blob).take(size.saturating_add(1));
+    let read = if share_blocks.load(Ordering::Relaxed) && rustix::fs::ioctl_ficlone(&file, &blob).is_ok() {
+        digest_of(bytes)
+    } else {
+        share_blocks.store(false, Ordering::Relaxed);
+        copy_and_digest(bytes, &file)?
     };
-    if !shared {
-        buffer.resize(BUFFER, 0);
-        let mut hasher = (!verified).then(Hasher::new);
-        let mut left = size;
-        while left > 0 {
-            let count = match blob.read(buffer) {
-                Ok(0) => return Ok(Written::Damaged),
-                Ok(count) => count,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(error),
-            };
-            let bytes = &buffer[..count];
-            if let Some(hasher) = &mut hasher {
-                hasher.update(bytes);
-            }
-            file.write_all(bytes)?;
-            left = left.saturating_sub(count as u64);
-        }
-        if hasher.is_some_and(|hasher| hasher.digest() != job.digest) {
-            return Ok(Written::Damaged);
-        }
+    match read {
+        Ok(digest) if digest == job.digest => done(&file),
+        Err(error) if !is_damage(&error) => Err(error),
+        _ => Ok(Written::Damaged),
     }
-    done(&file)
 }
