@@ -44,6 +44,8 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
                 peerd::cli::PeerdCli::OPTIONS,
                 peerd::cli::RunArgs::OPTIONS,
                 peerd::cli::LogArgs::OPTIONS,
+                peerd::cli::RestartArgs::OPTIONS,
+                peerd::cli::DrainArgs::OPTIONS,
                 peerd::cli::PairArgs::OPTIONS,
                 peerd::cli::ApproveArgs::OPTIONS,
                 peerd::cli::RevokeArgs::OPTIONS,

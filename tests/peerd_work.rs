@@ -15,13 +15,14 @@ mod machine;
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::{Child, Stdio};
 
 use client::{Client, Files, lease};
 use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Outcome, Program};
-use machine::{Machine, until};
+use machine::{Machine, succeeded, until};
 use rustix::process::Signal;
 
 /// Starts a machine that works for others, and connects a client that it trusts.
@@ -95,4 +96,59 @@ async fn no_test_outlives_a_daemon_that_is_killed() {
     assert_eq!(client.wanted, 0);
     assert_eq!(fs::read_dir(peer.path("work/tmp")).unwrap().count(), 1);
     assert!(!at.join("pid").exists());
+}
+
+/// Runs `peerd stop` while lease 1 runs and lease 2 waits. Lease 1 ends once its workspace has a file `go`.
+async fn stop_during_a_test(peer: &Machine, client: &mut Client) -> Child {
+    client.ready(&Files::new(&[("held", "until [ -e go ]; do sleep 0.02; done")])).await;
+    client.say(WorkMessage::Assign(vec![lease(1, "held"), lease(2, "held")]));
+    client.started(1).await;
+    let stop = peer.command(&["stop"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    assert_eq!(client.message().await, WorkMessage::Draining);
+    stop
+}
+
+#[actix_rt::test]
+async fn stop_lets_the_running_test_end_and_returns_the_others() {
+    let (peer, own, mut client) = connected("[work]\njobs = 1\n").await;
+    let stop = stop_during_a_test(&peer, &mut client).await;
+    assert_eq!(client.endings(1).await[&2], RemoteEnding::Withdrawn);
+    peer.refused(&["drain", "off"], 1, &["shutting down"]);
+    fs::write(peer.path("work").join(own.name()).join("root/go"), "").unwrap();
+    let ending = &client.endings(1).await[&1];
+    assert!(matches!(ending, RemoteEnding::Judged(run) if run.judgement.outcome == Outcome::Pass));
+    assert!(client.end().await.to_string().contains("it has drained"));
+    assert!(succeeded(stop.wait_with_output().unwrap()).starts_with("waiting up to 60 s"));
+    assert!(!peer.log().contains("work.drain"), "it waited for the limit");
+}
+
+#[actix_rt::test]
+async fn the_limit_a_signal_and_stop_now_each_end_the_wait_for_a_test() {
+    for (limit, how) in [(0, "limit"), (1000, "signal"), (1000, "now")] {
+        let (peer, _own, mut client) = connected(&format!("[work]\njobs = 1\ndrain = {limit}\n")).await;
+        let stop = stop_during_a_test(&peer, &mut client).await;
+        match how {
+            "signal" => peer.send(Signal::TERM),
+            "now" => {
+                let mut now = peer.command(&["stop", "--now"]);
+                succeeded(actix_rt::task::spawn_blocking(move || now.output()).await.unwrap().unwrap());
+            }
+            _ => {}
+        }
+        assert!(client.end().await.to_string().contains("shutting down"), "{how}");
+        succeeded(stop.wait_with_output().unwrap());
+    }
+}
+
+#[actix_rt::test]
+async fn a_client_waits_from_drain_on_to_drain_off() {
+    let (peer, _own, mut first) = connected("").await;
+    first.turn().await;
+    peer.done(&["drain", "on"]);
+    first.end().await;
+    assert!(peer.done(&["status"]).contains("0 running, draining"));
+    let mut client = Client::connect(first.identity, first.peer, peer.ports().unwrap().work).await.unwrap();
+    assert_eq!(client.message().await, WorkMessage::Draining);
+    peer.done(&["drain", "off"]);
+    client.ready(&Files::new(&[])).await;
 }

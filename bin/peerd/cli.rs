@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::manual::{self, CompletionsArgs, ManArgs};
 use crate::peerd::config::{self, Set};
@@ -43,11 +43,13 @@ pub enum Command {
     /// Run the daemon in the foreground.
     #[command(after_help = config::help())]
     Run(RunArgs),
-    /// Stop the daemon and wait until it has exited.
-    Stop,
-    /// Restart the daemon, or start it if it is not running.
+    /// Let running tests end, stop the daemon and wait until it has exited.
+    Stop(StopArgs),
+    /// Let running tests end and restart the daemon, or start it if it is not running.
     #[command(after_help = config::help())]
-    Restart(ServeArgs),
+    Restart(RestartArgs),
+    /// Let running tests of other machines end and start no more, or take tests again.
+    Drain(DrainArgs),
     /// Show the end of the log.
     Log(LogArgs),
     /// Print this machine's fingerprint.
@@ -97,6 +99,49 @@ options! {
         [harmless] #[arg(long, hide = true)]
         pub background: bool,
     }
+}
+
+options! {
+    /// The options of a daemon that stops.
+    #[derive(Debug, Args)]
+    pub struct StopArgs {
+        /// Do not wait for running tests (work.drain). Their clients run them again.
+        [harmless] #[arg(long)]
+        pub now: bool,
+    }
+}
+
+options! {
+    /// `peerd restart`.
+    #[derive(Debug, Args)]
+    pub struct RestartArgs {
+        /// The options of the old daemon.
+        [group] #[command(flatten)]
+        pub stop: StopArgs,
+
+        /// The options of the new one.
+        [group] #[command(flatten)]
+        pub serve: ServeArgs,
+    }
+}
+
+options! {
+    /// `peerd drain`.
+    #[derive(Debug, Args)]
+    pub struct DrainArgs {
+        /// Whether to drain. A restart also ends it.
+        [harmless] #[arg(value_name = "STATE")]
+        pub state: DrainState,
+    }
+}
+
+/// The argument of `peerd drain`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum DrainState {
+    /// Start no more tests.
+    On,
+    /// Take tests again.
+    Off,
 }
 
 options! {

@@ -5,7 +5,7 @@ use clap_complete::Shell;
 use flotilla_actors::trust::identity::{Home, Identity};
 
 use crate::manual;
-use crate::peerd::cli::{Command, PeerdCli, ServeArgs};
+use crate::peerd::cli::{Command, DrainState, PeerdCli, ServeArgs};
 use crate::peerd::config;
 use crate::peerd::control;
 use crate::peerd::error::CommandError;
@@ -48,8 +48,9 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Setup => setup(home),
         Command::Start(serve) => start(home, &serve),
         Command::Run(run) => serve::run(home, &run.serve, run.background),
-        Command::Stop => control::stop(home),
-        Command::Restart(serve) => control::restart(home, &serve),
+        Command::Stop(args) => control::stop(home, args.now),
+        Command::Restart(args) => control::restart(home, &args.serve, args.stop.now),
+        Command::Drain(args) => control::drain(home, args.state == DrainState::On),
         Command::Log(args) => log(home, args.lines, args.follow),
         Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
         Command::Approve(args) => trusting::approve(home, &args.key),

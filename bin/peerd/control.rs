@@ -1,16 +1,17 @@
-//! `start`, `stop` and `restart`: controls the daemon from another process.
+//! `start`, `stop`, `restart` and `drain`: controls the daemon from another process.
 
 use std::time::{Duration, Instant};
 
 use flotilla_actors::run::daemon_client::Client;
 use flotilla_actors::trust::identity::{Home, Identity};
-use flotilla_messages::port::local::Question;
+use flotilla_messages::port::local::{Answer, Question};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::config;
 use crate::peerd::error::{CommandError, END_TIMEOUT, StopError};
 use crate::peerd::launch::{self, Launched};
+use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::out::print;
 use crate::peerd::user;
 
@@ -26,18 +27,18 @@ pub fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
     print(&format!("peerd is running (pid {pid}), fingerprint {fingerprint}\n"))
 }
 
-/// Stops the daemon of this home.
-pub fn stop(home: &Home) -> Result<(), CommandError> {
-    let pid = end(home)?;
+/// Stops the daemon of this home; if `now` is set, without draining.
+pub fn stop(home: &Home, now: bool) -> Result<(), CommandError> {
+    let pid = end(home, now)?;
     print(&format!("peerd has stopped (pid {pid})\n"))
 }
 
 /// Stops the daemon, if one runs, and starts a new one.
-pub fn restart(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
+pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandError> {
     user::check(args.allow_root)?;
     // With a bad configuration, the old daemon keeps running. Warnings are left to the new one.
     config::load(home, std::env::vars_os(), &args.set)?;
-    match end(home) {
+    match end(home, now) {
         Ok(pid) => print(&format!("peerd has stopped (pid {pid})\n"))?,
         Err(StopError::NotRunning) => {}
         Err(error) => return Err(error.into()),
@@ -45,20 +46,40 @@ pub fn restart(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
     start(home, args)
 }
 
+/// Begins or ends draining.
+pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
+    let daemon = Online::of(home)?.ok_or(StopError::NotRunning)?;
+    daemon.ask(async |client| client.ask(Question::Drain { on }).await.map_err(OnlineError::from))?;
+    print(match on {
+        true => "peerd is draining: it starts no more tests until `peerd drain off`\n",
+        false => "peerd takes tests\n",
+    })
+}
+
 /// Asks the daemon to end, and waits until it has ended. Returns its pid.
-fn end(home: &Home) -> Result<u32, StopError> {
+fn end(home: &Home, now: bool) -> Result<u32, StopError> {
     let identity = home.identity()?;
     let Some(pid) = home.daemon()? else {
         return Err(StopError::NotRunning);
     };
-    if let Err(why) = request_shutdown(home, identity) {
-        notice!("peerd: warning: {why}; sending SIGTERM to pid {pid}");
-        terminate(home, pid)?;
+    let mut patience = END_TIMEOUT;
+    match request_shutdown(home, identity, if now { Question::Shutdown } else { Question::DrainAndShutdown })
+    {
+        Ok(Answer::Draining { seconds }) => {
+            // A restart must go on even if nobody reads this.
+            let _ = print(&format!("waiting up to {seconds} s for running tests (--now does not wait)\n"));
+            patience += Duration::from_secs(seconds.into());
+        }
+        Ok(_) => {}
+        Err(why) => {
+            notice!("peerd: warning: {why}; sending SIGTERM to pid {pid}");
+            terminate(home, pid)?;
+        }
     }
-    let limit = Instant::now() + END_TIMEOUT;
+    let limit = Instant::now() + patience;
     while home.daemon()? == Some(pid) {
         if Instant::now() > limit {
-            return Err(StopError::StillRuns { pid });
+            return Err(StopError::StillRuns { pid, waited: patience });
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -66,21 +87,21 @@ fn end(home: &Home) -> Result<u32, StopError> {
 }
 
 /// Sends the request to shut down to the Local port. The error is the reason why that failed.
-fn request_shutdown(home: &Home, identity: Identity) -> Result<(), String> {
+fn request_shutdown(home: &Home, identity: Identity, question: Question) -> Result<Answer, String> {
     let ports = home.ports().map_err(|error| error.to_string())?;
     let Some(ports) = ports else { return Err("the daemon is still starting".to_owned()) };
     let local = home.local_port(Some(ports));
     let asked = async {
         let mut client =
             Client::connect(local.clone(), &identity).await.map_err(|error| error.to_string())?;
-        let answer = client.ask(Question::Shutdown).await;
+        let answer = client.ask(question).await;
         client.close().await;
         answer.map_err(|error| error.to_string())
     };
     let answer =
         actix::System::new().block_on(async { actix_rt::time::timeout(ANSWER_TIMEOUT, asked).await });
     match answer {
-        Ok(asked) => asked.map(|_| ()),
+        Ok(asked) => asked,
         Err(_) => Err(format!("{local} did not answer within {} s", ANSWER_TIMEOUT.as_secs())),
     }
 }

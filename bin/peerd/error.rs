@@ -19,7 +19,7 @@ use crate::peerd::tail::TailError;
 
 /// How long an ending daemon waits for its links to close.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long `stop` waits for the daemon's end; longer than [`CLOSE_TIMEOUT`].
+/// How long `stop` waits for the daemon's end once it has drained; longer than [`CLOSE_TIMEOUT`].
 pub const END_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a command failed.
@@ -179,9 +179,11 @@ pub enum StopError {
         pid: u32,
     },
     /// The daemon does not end in time.
-    #[error("the daemon (pid {pid}) is still running after {} s", END_TIMEOUT.as_secs())]
+    #[error("the daemon (pid {pid}) is still running after {} s", waited.as_secs())]
     StillRuns {
         /// The daemon's process.
         pid: u32,
+        /// How long the command has waited.
+        waited: Duration,
     },
 }

@@ -51,11 +51,18 @@ pub struct LoadLine {
     waiting: u16,
     /// The load average over one minute.
     average: Option<f32>,
+    draining: bool,
 }
 
 impl From<Load> for LoadLine {
-    fn from(Load { running, claimed, waiting, average }: Load) -> Self {
-        Self { running, claimed, waiting, average: average.map(|hundredths| hundredths as f32 / 100.0) }
+    fn from(Load { running, claimed, waiting, average, draining }: Load) -> Self {
+        Self {
+            running,
+            claimed,
+            waiting,
+            average: average.map(|hundredths| hundredths as f32 / 100.0),
+            draining,
+        }
     }
 }
 
@@ -216,8 +223,11 @@ fn whereabouts(peer: &PeerView) -> Option<String> {
 }
 
 /// How busy a machine is, in words.
-pub fn busy(Load { running, claimed, waiting, average }: Load) -> String {
+pub fn busy(Load { running, claimed, waiting, average, draining }: Load) -> String {
     let mut text = format!("{running} running");
+    if draining {
+        text.push_str(", draining");
+    }
     if claimed > 0 {
         text.push_str(&format!(", {claimed} reserved for local runs"));
     }

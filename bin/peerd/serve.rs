@@ -2,6 +2,7 @@
 
 use std::io;
 use std::pin::pin;
+use std::time::Duration;
 
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
 use flotilla_actors::daemon::work::WorkSettings;
@@ -115,6 +116,7 @@ fn work_settings(work: &config::Work) -> WorkSettings {
         limits: JobLimits { cgroups: cgroups.ok(), ..work.limits() },
         store_limit: work.store_bytes(),
         workspace_age: work.workspace_age(),
+        drain: Duration::from_secs(work.drain.into()),
         env: work.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
         ..WorkSettings::default()
     };

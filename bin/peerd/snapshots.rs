@@ -39,7 +39,7 @@ fn overview() -> Overview {
         platform: "linux x86_64".into(),
         since: NOW - 90_000,
         jobs: 8,
-        load: Load { running: 3, claimed: 2, waiting: 1, average: Some(250) },
+        load: Load { running: 3, claimed: 2, waiting: 1, average: Some(250), draining: false },
         ports: vec![
             port("Local", "127.0.0.1:4000", 1),
             PortView { refused: 1, refusals: vec![refusal], ..port("Work", "0.0.0.0:4001", 2) },
@@ -70,7 +70,7 @@ fn usable() -> PeerView {
         jobs: Some(4),
         platform: Some("linux aarch64".into()),
         software: Some("0.1.0".into()),
-        load: Some(Load { running: 0, claimed: 0, waiting: 0, average: None }),
+        load: Some(Load { running: 0, claimed: 0, waiting: 0, average: None, draining: false }),
         chain: vec![key(2)],
         trusts_me: vec![key(3), key(1)],
         barred: false,

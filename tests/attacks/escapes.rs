@@ -169,7 +169,7 @@ fn no_process_outlives_its_job() {
             match end {
                 "done" => fs::write(workspace.join("go"), "").unwrap(),
                 "revoke" => drop(guest.peer.done(&["revoke", &guest.own.name()])),
-                "stop" => drop(guest.peer.done(&["stop"])),
+                "stop" => drop(guest.peer.done(&["stop", "--now"])),
                 "kill the daemon" => guest.peer.send(Signal::KILL),
                 _ => kill_process(Pid::from_raw(children(daemon)[0]).unwrap(), Signal::KILL).unwrap(),
             }

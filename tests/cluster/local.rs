@@ -214,6 +214,18 @@ async fn reports_of_runners_about_a_peer_are_shown_and_checked() {
 }
 
 #[actix_rt::test]
+async fn a_peer_is_not_usable_while_it_drains() {
+    let cluster = Cluster::start(2).await;
+    cluster.befriend(0, 1).await;
+    let mut client = cluster.client(1).await;
+    client.ask(Question::Drain { on: true }).await.unwrap();
+    cluster.until_obstacle(0, 1, "draining").await;
+    client.ask(Question::Drain { on: false }).await.unwrap();
+    cluster.until_usable(0, 1).await;
+    cluster.end().await;
+}
+
+#[actix_rt::test]
 async fn a_shutdown_request_reaches_the_owner_of_the_daemon() {
     let mut cluster = Cluster::start(1).await;
     let mut client = cluster.client(0).await;

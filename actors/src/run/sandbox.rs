@@ -86,9 +86,9 @@ impl Sandbox {
         let leases = Rc::new(SandboxLeases { executor, scheduler, open: RefCell::default() });
         let for_events = Rc::clone(&leases);
         let owner = HostOwner {
-            events: Box::new(move |kind| for_events.report(kind)),
             trial_failed: Box::new(move |reason| setup.trials.report(reason)),
             viewer: setup.viewer,
+            ..HostOwner::of(move |kind| for_events.report(kind))
         };
         Ok(Self { host: JobHost::start(&command, &host_setup, owner)?, leases })
     }

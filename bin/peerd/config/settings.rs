@@ -88,6 +88,8 @@ options! {
         [harmless] pub min_free_disk: Option<u32>,
         /// Maximum duration of a job in seconds [default: 21600, six hours].
         [harmless] pub max_job_seconds: Option<NonZeroU32>,
+        /// Seconds for which `peerd stop` and `peerd restart` let running tests end.
+        [harmless] pub drain: u32,
         /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the runner's harmless ones.
         [program, table] pub env: BTreeMap<String, String>,
     }
@@ -246,6 +248,7 @@ impl Default for Work {
             max_disk: None,
             min_free_disk: None,
             max_job_seconds: None,
+            drain: 60,
             env: BTreeMap::new(),
         }
     }

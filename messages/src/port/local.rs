@@ -84,8 +84,15 @@ pub enum Question {
         /// Number of slots to reserve.
         slots: u16,
     },
-    /// Shut down.
+    /// Shut down at once.
     Shutdown,
+    /// Drain, and shut down when no test of a client runs, or when the time for that is over.
+    DrainAndShutdown,
+    /// Begin or end draining: running tests of clients end as usual, and no others start.
+    Drain {
+        /// Whether to drain from now on.
+        on: bool,
+    },
     /// Pair this machine with others, until this link ends. One client at a time can do so.
     Pair {
         /// The machine to pair with; `None`: all that run `peerd pair`, one after the other.
@@ -198,6 +205,11 @@ pub enum Answer {
     },
     /// To [`Question::PairingNews`]: the next events, at most [`PEERS_A_PAGE`].
     Pairing(Vec<PairingEvent>),
+    /// To [`Question::DrainAndShutdown`], if there are jobs to wait for.
+    Draining {
+        /// The longest wait.
+        seconds: u32,
+    },
     /// The order was carried out.
     Done,
     /// The order was not carried out.

@@ -25,6 +25,9 @@
 //! Blobs received this way are verified by their digests as always. On any failure the peer sends `Want` to its
 //! client again.
 //!
+//! **A peer that drains** sends `Draining` and a credit of 0, answers the leases that have not started as withdrawn, and
+//! says Bye after the last result. Clients in its queue get `Draining` too, and keep waiting.
+//!
 //! Either side may end the link with Bye. A link that ends without it counts as lost, and its leases are given out
 //! again.
 
@@ -103,6 +106,8 @@ pub enum WorkMessage {
         /// The reason, as text for users.
         reason: String,
     },
+    /// Peer to client: the peer starts no more tests for now. Those that run will end as usual.
+    Draining,
 }
 
 /// Permission to run one test once; answered by exactly one [`Finished`](RemoteNews::Finished).
@@ -162,7 +167,7 @@ pub enum RemoteEnding {
         /// The obstacle, as text for users.
         reason: String,
     },
-    /// The client withdrew the lease.
+    /// The client withdrew the lease, or the peer returns it after sending a credit of 0.
     Withdrawn,
     /// The peer could not run the test because of a local problem (full disk, no memory, exec format error): no
     /// verdict.
@@ -187,6 +192,7 @@ impl WorkMessage {
             | Self::Pack(_)
             | Self::Ready { .. }
             | Self::Done
+            | Self::Draining
             | Self::Refused { .. } => true,
         }
     }

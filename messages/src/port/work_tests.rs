@@ -73,6 +73,7 @@ fn messages() -> Vec<WorkMessage> {
         WorkMessage::Fetch { blobs: digests(), ticket: Ticket::default() },
         WorkMessage::Done,
         WorkMessage::Refused { reason: "not trusted".into() },
+        WorkMessage::Draining,
     ]
 }
 

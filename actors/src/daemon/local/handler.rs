@@ -22,7 +22,7 @@ use crate::daemon::DaemonEvent;
 use crate::daemon::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::daemon::registry::{GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, Unresponsive};
 use crate::daemon::status::{GetListenerState, ListenerState, OwnLoad, StatusHandler};
-use crate::daemon::work::{Claimed, ClientLoad, CountClients, WorkHandler};
+use crate::daemon::work::{Claimed, ClientLoad, CountClients, Drain, DrainAndEnd, WorkHandler};
 use crate::history::{DurationStore, Restored, Stored};
 use crate::kit::DeathWatch;
 use crate::net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, RefusedConnection, SendMessage};
@@ -207,6 +207,19 @@ impl LocalHandler {
                 self.dependencies.pairing.do_send(CodesCompared { attempt, same });
                 Answer::Done
             }
+            Question::Drain { on } => {
+                let answer = |done| if done { Answer::Done } else { refused("peerd is shutting down") };
+                return Some(self.ask_work(Drain(on), answer));
+            }
+            Question::DrainAndShutdown => {
+                log::info!(target: "local", "shutdown requested");
+                return Some(self.ask_work(DrainAndEnd, |limit| match limit {
+                    Some(limit) => {
+                        Answer::Draining { seconds: limit.as_secs().try_into().unwrap_or(u32::MAX) }
+                    }
+                    None => Answer::Done,
+                }));
+            }
             Question::Shutdown => {
                 log::info!(target: "local", "shutdown requested");
                 self.send(link, Answer::Done);
@@ -234,6 +247,17 @@ impl LocalHandler {
                 store.forget(configuration);
             }
         }
+    }
+
+    fn ask_work<M>(&self, message: M, answer: fn(M::Result) -> Answer) -> ResponseActFuture<Self, Gathered>
+    where
+        M: Message<Result: Send> + Send + 'static,
+        WorkHandler: Handler<M>,
+    {
+        let asked = self.dependencies.work.send(message);
+        Box::pin(wrap_future(async move {
+            Gathered::Answer(asked.await.map_or_else(|_| refused("peerd is shutting down"), answer))
+        }))
     }
 
     fn ask_trust(&self, command: Command) -> ResponseActFuture<Self, Gathered> {

@@ -61,7 +61,8 @@ impl HostLoad {
     /// to other daemons.
     pub fn load(&self, waiting: u16, average: Option<u32>) -> Load {
         let average = average.map(|average| average / 10 * 10);
-        Load { running: self.client_load.running, claimed: self.slots.claimed(), waiting, average }
+        let ClientLoad { running, draining, .. } = self.client_load;
+        Load { running, claimed: self.slots.claimed(), waiting, average, draining }
     }
 
     /// Handles one input and appends the resulting effects to `effects`. For `average`, see [`load`](Self::load).
@@ -110,8 +111,11 @@ mod tests {
         prop_oneof![
             (link.clone(), 0..9_u16).prop_map(|(link, slots)| Input::Claim { link, slots }),
             link.prop_map(Input::LinkEnded),
-            (0..9_u16, 0..9_u16)
-                .prop_map(|(running, clients)| Input::ClientLoad(ClientLoad { running, clients })),
+            (0..9_u16, 0..9_u16).prop_map(|(running, clients)| Input::ClientLoad(ClientLoad {
+                running,
+                clients,
+                draining: false
+            })),
             Just(Input::Look),
         ]
     }

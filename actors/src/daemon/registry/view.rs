@@ -105,6 +105,7 @@ fn unusable(
             // The peer dialled this machine before discovery received anything from it, so its Work port is unknown.
             (None, _) => because("connecting"),
             (Some(peer), _) if peer.presence.jobs == 0 => because("offers no job slots"),
+            _ if seen.load.is_some_and(|load| load.draining) => because("draining"),
             (Some(_), Some((address, Some(failure)))) => Some(Unusable {
                 reason: format!("TCP port {} does not answer ({failure})", address.port()),
                 remedy: Some(FIREWALL.to_owned()),

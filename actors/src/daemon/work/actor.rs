@@ -195,6 +195,10 @@ impl WorkSession {
         let session = context.address();
         let owner =
             HostOwner::of(move |kind| session.do_send(ExecutorEvent { executor: ExecutorId(0), kind }));
+        let session = context.address();
+        let recalled =
+            move |lease, case| session.do_send(SessionInput(Input::Recalled { lease, case: Box::new(case) }));
+        let owner = HostOwner { recalled: Box::new(recalled), ..owner };
         match JobHost::start(&settings.job_host, &setup, owner) {
             Ok(job) => self.job = Some(job),
             Err(error) => self.input(Input::Broken(format!("cannot start a job host: {error}")), context),
@@ -293,6 +297,7 @@ impl CoreActor for WorkSession {
                     job.withdraw(leases);
                 }
             }
+            Effect::Recall => self.job.iter().for_each(JobHost::recall),
             Effect::Close(reason) => self.client.link.do_send(Close { reason }),
             Effect::Over(reason) => {
                 let done = self.core.done();

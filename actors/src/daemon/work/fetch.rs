@@ -202,7 +202,7 @@ impl Handler<LinkNews<WorkMessage>> for Fetcher {
             }
             // The link reads on when the pack is stored.
             LinkEvent::Message(WorkMessage::Pack(pack)) => return self.put(pack),
-            LinkEvent::Message(WorkMessage::Queue { .. }) => {}
+            LinkEvent::Message(WorkMessage::Queue { .. } | WorkMessage::Draining) => {}
             LinkEvent::Message(WorkMessage::Refused { reason }) => {
                 self.end(&format!("it says: {}", untrusted_text(reason, SHORT)), context);
             }

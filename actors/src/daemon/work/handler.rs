@@ -81,6 +81,8 @@ pub struct WorkHandler {
     listening: Option<Listening>,
     /// Notifies the shutdown that the session has ended.
     stopping: Option<oneshot::Sender<()>>,
+    /// Whether the daemon shuts down as soon as it has drained.
+    leaving: bool,
     effects: Vec<Effect>,
     watch: DeathWatch<DaemonEvent>,
 }
@@ -101,6 +103,16 @@ pub struct CountClients;
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Claimed(pub u16);
+
+/// Begins or ends draining. Returns false if draining cannot end, because a shutdown waits for it.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "bool")]
+pub struct Drain(pub bool);
+
+/// Drains, then asks the daemon to end. Returns the longest wait; `None` if there is no job to wait for.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<Duration>")]
+pub struct DrainAndEnd;
 
 /// Closes all links with Bye, accepts no new ones, and ends the actor. Answered when nothing of any job is left, or
 /// when the wait for that times out.
@@ -145,6 +157,7 @@ impl WorkHandler {
             load,
             listening: Some(listening),
             stopping: None,
+            leaving: false,
             effects: Vec::new(),
             watch,
         }
@@ -218,6 +231,12 @@ impl CoreActor for WorkHandler {
                     client.link.do_send(SendMessage(WorkMessage::Queue { ahead }));
                 }
             }
+            Effect::TellDraining(link) => {
+                if let Some(client) = self.waiting.get(&link) {
+                    client.link.do_send(SendMessage(WorkMessage::Draining));
+                }
+            }
+            Effect::Drain(on) => self.tell_session(session::Input::Drain(on)),
             Effect::Begin(link) => self.begin(link, context),
             Effect::Give { link, blobs, ticket } => {
                 if let Some(client) = self.waiting.remove(&link) {
@@ -299,6 +318,9 @@ impl Handler<SessionEvent> for WorkHandler {
                     // The shutdown may no longer be waiting.
                     let _ = stopping.send(());
                 }
+                if self.leaving {
+                    self.watch.send(DaemonEvent::Asked);
+                }
                 self.input(Input::SessionEnded(link), context);
             }
         }
@@ -329,6 +351,39 @@ impl Handler<Claimed> for WorkHandler {
     fn handle(&mut self, Claimed(claimed): Claimed, _: &mut Self::Context) {
         self.claimed = claimed;
         self.tell_session(session::Input::Claimed(claimed));
+    }
+}
+
+impl Handler<Drain> for WorkHandler {
+    type Result = bool;
+
+    fn handle(&mut self, Drain(on): Drain, context: &mut Self::Context) -> bool {
+        if self.leaving {
+            return on;
+        }
+        log::info!(target: "work", "{}", if on { "draining" } else { "taking tests again" });
+        self.input(Input::Drain(on), context);
+        true
+    }
+}
+
+impl Handler<DrainAndEnd> for WorkHandler {
+    type Result = Option<Duration>;
+
+    fn handle(&mut self, _: DrainAndEnd, context: &mut Self::Context) -> Self::Result {
+        self.leaving = true;
+        self.input(Input::Drain(true), context);
+        if self.serving.is_none() {
+            self.watch.send(DaemonEvent::Asked);
+            return None;
+        }
+        let limit = self.deps.settings.drain;
+        log::info!(target: "work", "draining for at most {} s", limit.as_secs());
+        context.run_later(limit, |this, _| {
+            log::info!(target: "work", "the time for draining is over (work.drain)");
+            this.watch.send(DaemonEvent::Asked);
+        });
+        Some(limit)
     }
 }
 

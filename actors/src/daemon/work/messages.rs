@@ -39,4 +39,6 @@ pub struct ClientLoad {
     pub running: u16,
     /// Number of clients that are served or waiting.
     pub clients: u16,
+    /// Whether no more tests of clients start.
+    pub draining: bool,
 }

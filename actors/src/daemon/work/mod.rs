@@ -51,7 +51,7 @@ mod session_tests;
 mod settings;
 
 pub use fetch::Dialler;
-pub use handler::{Claimed, CountClients, StopWork, WorkDependencies, WorkHandler};
+pub use handler::{Claimed, CountClients, Drain, DrainAndEnd, StopWork, WorkDependencies, WorkHandler};
 pub use input_store::StorePaths;
 pub use job::confinement;
 pub use messages::ClientLoad;

@@ -45,6 +45,8 @@ pub enum Input {
     },
     /// This key is no longer trusted.
     Distrusted(Fingerprint),
+    /// Whether this machine drains. Meanwhile it is nobody's turn.
+    Drain(bool),
     /// Stop serving clients. The reason is shown to users at the other ends.
     Stop(String),
 }
@@ -59,6 +61,8 @@ pub enum Effect {
         /// Number of clients ahead of it; at least 1.
         ahead: u16,
     },
+    /// Tell a waiting client that this machine drains.
+    TellDraining(LinkId),
     /// It is this client's turn: notify it, and start its session.
     Begin(LinkId),
     /// Send these blobs to the peer that fetches them, if its ticket is good. It has left the queue.
@@ -86,6 +90,8 @@ pub enum Effect {
     },
     /// Report to the session whether other clients wait.
     Others(bool),
+    /// Report to the session whether this machine drains.
+    Drain(bool),
     /// End the session: its client may no longer be served.
     RefuseSession,
     /// End the session: this daemon ends, for this reason.
@@ -102,6 +108,7 @@ pub struct ClientQueue {
     /// As last reported by [`Effect::Load`].
     client_load: ClientLoad,
     stopped: bool,
+    draining: bool,
 }
 
 #[derive(Debug)]
@@ -132,7 +139,9 @@ impl ClientQueue {
             }
             Input::Arrived { link, key } => {
                 self.waiting.push_back(Waiting { link, key });
-                if self.serving.is_some() {
+                if self.draining {
+                    effects.push(Effect::TellDraining(link));
+                } else if self.serving.is_some() {
                     self.tell_places(self.waiting.len() - 1, effects);
                 }
                 self.next(effects);
@@ -154,6 +163,14 @@ impl ClientQueue {
                 }
             }
             Input::Distrusted(key) => self.distrusted(key, effects),
+            Input::Drain(on) => {
+                self.draining = on;
+                effects.push(Effect::Drain(on));
+                if on {
+                    effects.extend(self.waiting.iter().map(|client| Effect::TellDraining(client.link)));
+                }
+                self.next(effects);
+            }
             Input::Stop(reason) => {
                 self.stopped = true;
                 let close = |Waiting { link, .. }| Effect::Close { link, reason: reason.clone() };
@@ -205,6 +222,7 @@ impl ClientQueue {
     fn next(&mut self, effects: &mut Vec<Effect>) {
         if self.serving.is_none()
             && !self.stopped
+            && !self.draining
             && let Some(Waiting { link, key }) = self.waiting.pop_front()
         {
             self.serving = Some(Serving { link, key, running: 0 });
@@ -216,9 +234,8 @@ impl ClientQueue {
 
     /// Sends their places to the waiting clients from index `from` on.
     fn tell_places(&self, from: usize, effects: &mut Vec<Effect>) {
-        let served = usize::from(self.serving.is_some());
         effects.extend(self.waiting.iter().enumerate().skip(from).map(|(place, client)| {
-            let ahead = u16::try_from(place + served).unwrap_or(u16::MAX);
+            let ahead = u16::try_from(place + 1).unwrap_or(u16::MAX);
             Effect::TellAhead { link: client.link, ahead }
         }));
     }
@@ -229,7 +246,7 @@ impl ClientQueue {
             effects.push(Effect::Others(!self.waiting.is_empty()));
         }
         let running = self.serving.as_ref().map_or(0, |serving| serving.running);
-        let client_load = ClientLoad { running, clients: self.clients() };
+        let client_load = ClientLoad { running, clients: self.clients(), draining: self.draining };
         if client_load != self.client_load {
             self.client_load = client_load;
             effects.push(Effect::Load(client_load));

@@ -60,6 +60,7 @@ impl Bench {
                     assert!(self.session.is_some());
                     self.session_ends = true;
                 }
+                Effect::TellDraining(_) | Effect::Drain(_) => {}
                 Effect::Load(client_load) => self.load = *client_load,
             }
         }
@@ -85,7 +86,7 @@ fn clients_are_served_in_the_order_in_which_they_came() {
     assert_eq!(bench.arrive(1)[0], Effect::TellAhead { link: link(1), ahead: 1 });
     assert_eq!(bench.arrive(2)[0], Effect::TellAhead { link: link(2), ahead: 2 });
     assert_eq!(bench.others, Some(true));
-    assert_eq!(bench.load, ClientLoad { running: 0, clients: 3 });
+    assert_eq!(bench.load, ClientLoad { running: 0, clients: 3, draining: false });
     bench.end_session();
     assert_eq!(bench.begun, [link(0), link(1)]);
     assert_eq!(bench.ahead, [(link(2), 1)].into());
@@ -127,6 +128,19 @@ fn after_the_stop_nobody_is_served() {
     assert!(matches!(&bench.arrive(2)[..], [Effect::Close { .. }]));
     bench.end_session();
     assert_eq!(bench.begun, [link(0)]);
+}
+
+#[test]
+fn clients_wait_until_draining_ends() {
+    let mut bench = Bench::default();
+    (0..2).for_each(|number| drop(bench.arrive(number)));
+    assert_eq!(bench.take(Input::Drain(true))[..2], [Effect::Drain(true), Effect::TellDraining(link(1))]);
+    bench.end_session();
+    assert_eq!(bench.arrive(2)[0], Effect::TellDraining(link(2)));
+    bench.take(Input::LinkEnded(link(1)));
+    assert_eq!((bench.begun.len(), bench.load.draining), (1, true));
+    bench.take(Input::Drain(false));
+    assert_eq!(bench.begun, [link(0), link(2)]);
 }
 
 #[derive(Clone, Debug)]

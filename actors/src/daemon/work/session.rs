@@ -9,19 +9,21 @@
 //! A message that the client may not send in the current state is answered by a refusal that names it, and the session
 //! ends.
 
+mod drain;
+mod effect;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::inputs::{Digest, Pack};
-use flotilla_messages::packet::WorkPacket;
+use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::{
     JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
     WorkMessage,
 };
-use flotilla_messages::ticket::Ticket;
-use flotilla_messages::{Fingerprint, Outcome, TestName};
+use flotilla_messages::{Outcome, TestName};
 
+pub use self::effect::{Effect, Input};
 use super::admission::{AdmissionPolicy, admit, confined};
 use super::messages::NO_TICKET;
 use super::pace::{Pace, least};
@@ -35,91 +37,6 @@ const POOL_QUEUES: usize = 5;
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
 const MOST_ROUNDS: u32 = 200;
-
-/// An input of a session.
-#[derive(Debug)]
-pub enum Input {
-    /// The client sent a message, and is still trusted.
-    Said(WorkMessage),
-    /// The blobs that the survey found missing; empty: all are present.
-    Surveyed(Vec<Digest>),
-    /// A pack is stored.
-    Stored {
-        /// Number of wanted blobs still to come.
-        left: usize,
-    },
-    /// A fetch from another peer has ended.
-    Fetched {
-        /// Number of wanted blobs still to come, including `missing`.
-        left: usize,
-        /// Blobs that the other peer was to send and did not.
-        missing: Vec<Digest>,
-    },
-    /// The workspace is laid out, the pool is running, and the probe has succeeded.
-    Prepared,
-    /// The workspace cannot be laid out, because blobs have disappeared from the store or are damaged.
-    Lacking,
-    /// Something necessary does not work. Reads well after "cannot work for you: ".
-    Broken(String),
-    /// A test's process is about to start.
-    Started {
-        /// The client's number of the lease.
-        lease: u64,
-        /// The test's suite, name and variant.
-        name: TestName,
-    },
-    /// The pool has finished a lease.
-    Finished {
-        /// The client's number of the lease.
-        lease: u64,
-        /// How the lease ended.
-        ending: LeaseResult,
-    },
-    /// This machine's own user has claimed this many job slots.
-    Claimed(u16),
-    /// Whether other clients wait.
-    Others(bool),
-    /// Time has passed, see [`Session::deadline`].
-    Time,
-    /// The client may no longer be served, for this reason.
-    Refuse(String),
-    /// This daemon ends, for this reason. The client may come back to the next one.
-    Stop(String),
-    /// The link has ended, for this reason.
-    LinkEnded(String),
-}
-
-/// An action for the actor.
-#[derive(Debug, PartialEq)]
-pub enum Effect {
-    /// Send a message to the client.
-    Send(WorkMessage),
-    /// The packet is accepted: it describes the job. A survey of the inputs follows.
-    Admitted(Box<WorkPacket>),
-    /// Find out which inputs are missing.
-    Survey,
-    /// Store this pack, provided that all its blobs were requested.
-    Store(Pack),
-    /// Fetch blobs from another peer.
-    Fetch {
-        /// The digests of the blobs.
-        blobs: Vec<Digest>,
-        /// The key of the peer that has the blobs.
-        holder: Fingerprint,
-        /// The client's permission, to be shown there.
-        ticket: Ticket,
-    },
-    /// Prepare everything for the first lease.
-    Prepare,
-    /// Run these leases, in this order.
-    Run(Vec<RemoteLease>),
-    /// End these leases, unless they have already ended.
-    Withdraw(Vec<u64>),
-    /// Close the link in order.
-    Close(String),
-    /// The session has ended. The reason reads well after "ended: ". Nothing follows.
-    Over(String),
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
@@ -138,6 +55,8 @@ struct LeasedOut {
     /// The time from the lease's arrival to the start of its process; `None` before the start.
     queued: Option<Duration>,
     keep_output: bool,
+    /// Whether the client withdrew it while the pool had it.
+    withdrawn: bool,
 }
 
 /// Counts of the leases of a client.
@@ -176,6 +95,7 @@ pub struct Session {
     pace: Pace,
     batch: Batch,
     others: bool,
+    draining: bool,
     /// The time by which the client must do something.
     until: Option<Instant>,
     done: WorkDone,
@@ -210,6 +130,7 @@ impl Session {
             pace: Pace::default(),
             batch: Batch::default(),
             others: false,
+            draining: false,
             until: Some(now + patience.packet),
             done: WorkDone::default(),
         }
@@ -278,6 +199,8 @@ impl Session {
                 }
             }
             (Input::Others(others), _) => self.others = others,
+            (Input::Drain(on), _) => self.drain(on, effects),
+            (Input::Recalled { lease, case }, _) => self.recalled(now, lease, *case, effects),
             (Input::Time, _) => self.time(now, effects),
             (Input::Started { lease, name }, SessionState::Working) => {
                 self.started(now, lease, name, effects);
@@ -288,6 +211,7 @@ impl Session {
             // A late answer, which is no longer needed.
             _ => {}
         }
+        self.return_leases(now, effects);
         self.pass_on(effects);
         self.watch_idleness(now);
     }
@@ -341,6 +265,7 @@ impl Session {
                 | WorkMessage::Want(_)
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
+                | WorkMessage::Draining
                 | WorkMessage::Refused { .. },
                 _,
             ) => self.refuse("a message that clients may not send".into(), effects),
@@ -386,7 +311,7 @@ impl Session {
 
     /// Sends the credit if it has changed. Small changes from `before` are ignored.
     fn tell_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
-        let credit = self.pace.credit(self.slots(), before);
+        let credit = if self.draining { 0 } else { self.pace.credit(self.slots(), before) };
         if credit != self.credit {
             self.credit = credit;
             self.most_credit = self.most_credit.max(credit);
@@ -408,7 +333,8 @@ impl Session {
             if self.out.contains_key(&number) {
                 return self.refuse(format!("lease {number} twice"), effects);
             }
-            let out = LeasedOut { arrived: now, queued: None, keep_output: lease.keep_output };
+            let out =
+                LeasedOut { arrived: now, queued: None, keep_output: lease.keep_output, withdrawn: false };
             self.out.insert(number, out);
             match confined(&lease.case) {
                 Ok(()) if lease.case.is_awaited() => self.queue.push_front(lease),
@@ -425,9 +351,8 @@ impl Session {
         let mut begun = Vec::new();
         for &number in leases {
             // A lease that is not out was answered in the meantime.
-            if !self.out.contains_key(&number) {
-                continue;
-            }
+            let Some(out) = self.out.get_mut(&number) else { continue };
+            out.withdrawn = true;
             let before = self.queue.len();
             self.queue.retain(|lease| lease.lease != number);
             if self.queue.len() < before {

@@ -28,6 +28,8 @@ pub struct WorkSettings {
     pub limits: JobLimits,
     /// Variables that are set for all tests of peers. They override the client's.
     pub env: Vec<(OsString, OsString)>,
+    /// How long a shutdown that drains waits for running tests.
+    pub drain: Duration,
     /// The timeouts for clients.
     pub patience: Patience,
 }
@@ -44,6 +46,7 @@ impl Default for WorkSettings {
             network: JobNetwork::default(),
             limits: JobLimits::for_slots(1),
             env: Vec::new(),
+            drain: Duration::from_secs(60),
             patience: Patience::default(),
         }
     }

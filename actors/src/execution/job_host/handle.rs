@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -41,6 +42,8 @@ pub struct HostOwner {
     pub events: Box<dyn Fn(ExecutorEventKind)>,
     /// Gets the reason why an engine has failed its trial.
     pub trial_failed: Box<dyn Fn(String)>,
+    /// Gets the number and the case of each lease that [`JobHost::recall`] brings back, the last one first.
+    pub recalled: Box<dyn Fn(u64, TestCase)>,
     /// Shows what tests print, if [`HostSetup::viewed`] is set.
     pub viewer: Option<Arc<dyn OutputViewer>>,
 }
@@ -50,7 +53,7 @@ impl HostOwner {
     pub fn of(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
         let lose = events.clone();
         let trial_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
-        Self { events: Box::new(events), trial_failed, viewer: None }
+        Self { events: Box::new(events), trial_failed, recalled: Box::new(|_, _| ()), viewer: None }
     }
 }
 
@@ -138,6 +141,11 @@ impl JobHost {
         self.order(&HostOrder::Withdraw(leases));
     }
 
+    /// Takes back the leases that wait for a thread, see [`HostOwner::recalled`]. Running tests go on.
+    pub fn recall(&self) {
+        self.order(&HostOrder::Recall);
+    }
+
     /// Ends all running tests, by SIGKILL or by SIGTERM first; no more are begun.
     pub fn stop(&self, kill: bool) {
         self.order(&HostOrder::Stop { kill });
@@ -214,7 +222,7 @@ impl HostChannel {
 
     /// Passes an event on. Repeated ones are dropped, so that a job host cannot fill its owner's mailbox.
     fn handle(&self, event: HostEvent, ready: &mut Option<ExecutorEventKind>) {
-        let HostOwner { events, trial_failed, viewer } = &self.owner;
+        let HostOwner { events, trial_failed, recalled, viewer } = &self.owner;
         match event {
             HostEvent::Ready => ready.take().into_iter().for_each(events),
             HostEvent::Started(lease) => {
@@ -229,6 +237,15 @@ impl HostChannel {
                     run.output.started = started;
                 }
                 self.finish(lease, *ending);
+            }
+            HostEvent::Recalled(leases) => {
+                for lease in leases.into_iter().rev() {
+                    if let Entry::Occupied(open) = self.open.borrow_mut().entry(lease)
+                        && let (_, false) = open.get()
+                    {
+                        recalled(lease, open.remove().0);
+                    }
+                }
             }
             HostEvent::OutputStarts(test) => viewer.iter().for_each(|viewer| viewer.starts(&test)),
             HostEvent::Printed(to, bytes) => viewer.iter().for_each(|viewer| viewer.prints(to, &bytes)),

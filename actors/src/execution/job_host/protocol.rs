@@ -101,6 +101,8 @@ pub(super) enum HostOrder {
         urgent: bool,
     },
     Withdraw(Vec<u64>),
+    /// Give back the leases that wait for a thread.
+    Recall,
     /// End all tests, and start no more.
     Stop {
         kill: bool,
@@ -124,6 +126,8 @@ pub(super) enum HostEvent {
         ending: Box<RemoteEnding>,
         started: Option<SystemTime>,
     },
+    /// The answer to `Recall`. These leases get no result.
+    Recalled(Vec<u64>),
     /// This and the next two are calls of the owner's viewer.
     OutputStarts(TestName),
     Printed(PrintedTo, ByteBuf),

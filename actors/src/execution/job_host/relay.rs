@@ -86,6 +86,13 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 }
             }
             HostOrder::Withdraw(leases) => control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId))),
+            HostOrder::Recall => {
+                let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
+                for lease in &leases {
+                    outbox.state().open.remove(lease);
+                }
+                outbox.send(&HostEvent::Recalled(leases));
+            }
             HostOrder::Stop { kill } => control.stop(kill),
             HostOrder::Pause => {
                 paused.clear();

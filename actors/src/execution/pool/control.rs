@@ -161,6 +161,16 @@ impl Control {
         }
     }
 
+    /// Removes the leases that no thread has taken, and returns them in order. The pool does not answer them.
+    pub fn recall(&self) -> Vec<LeaseId> {
+        let mut state = self.state();
+        let leases: Vec<_> = state.waiting.drain(..).map(|test| test.lease).collect();
+        for lease in &leases {
+            state.queued.remove(lease);
+        }
+        leases
+    }
+
     /// Ends all running tests; no more are begun.
     pub fn stop(&self, kill: bool) {
         let stage = if kill { StopStage::Kill } else { StopStage::Terminate };

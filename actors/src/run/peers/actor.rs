@@ -289,6 +289,7 @@ impl Handler<ProxyEvent> for Peers {
     fn handle(&mut self, event: ProxyEvent, context: &mut Self::Context) {
         let (ProxyEvent::Joined { executor, .. }
         | ProxyEvent::Caveat { executor, .. }
+        | ProxyEvent::Notice { executor, .. }
         | ProxyEvent::Worked { executor }
         | ProxyEvent::Waits { executor, .. }
         | ProxyEvent::Over { executor, .. }
@@ -303,6 +304,10 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEvent::Caveat { caveat, .. } => {
                 let Some(name) = self.core.name(peer) else { return };
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
+            }
+            ProxyEvent::Notice { text, .. } => {
+                let Some(name) = self.core.name(peer) else { return };
+                self.aggregator.do_send(AggregatorMsg::notice(format!("{name} {text}")));
             }
             ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),

@@ -111,6 +111,13 @@ pub enum ProxyEvent {
         /// What that means for tests.
         caveat: &'static str,
     },
+    /// There is something to tell the user.
+    Notice {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+        /// Reads well after the peer's name.
+        text: String,
+    },
     /// The peer has sent its first result since it joined.
     Worked {
         /// The executor number of the proxy.
@@ -386,6 +393,9 @@ impl CoreActor for PeerProxy {
             }
             Effect::Waits { ahead } => {
                 self.job.owner.do_send(ProxyEvent::Waits { executor: self.executor, ahead });
+            }
+            Effect::Notice(text) => {
+                self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
             }
             Effect::Worked => self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor }),
             Effect::News(what) => {

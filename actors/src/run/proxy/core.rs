@@ -100,6 +100,8 @@ pub enum Effect {
         /// Number of clients ahead of this run.
         ahead: u16,
     },
+    /// Tell the user this; it reads well after the peer's name.
+    Notice(String),
     /// The peer has sent its first result.
     Worked,
     /// Report to the scheduler. Only after [`Effect::Join`].
@@ -142,6 +144,8 @@ pub struct Core {
     state: ProxyState,
     /// True once it was reported that the peer serves other clients first.
     waits: bool,
+    /// True once it was reported that the peer drains.
+    drains: bool,
     keep_output: bool,
     /// The number of the peer's Work port.
     port: u16,
@@ -166,6 +170,7 @@ impl Core {
         Self {
             state: ProxyState::Dialling,
             waits: false,
+            drains: false,
             keep_output,
             port,
             leases: BTreeMap::new(),
@@ -228,6 +233,7 @@ impl Core {
             }
         }
         let awaited = match self.state {
+            ProxyState::Queued if self.drains => Awaited::Drain,
             ProxyState::Queued if self.waits => Awaited::Turn,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
             ProxyState::Serving if has_tests => Awaited::Result,
@@ -256,6 +262,11 @@ impl Core {
             }
             // The number changes as other clients come and go.
             (WorkMessage::Queue { .. }, _) => {}
+            (WorkMessage::Draining, _) => {
+                if !mem::replace(&mut self.drains, true) {
+                    effects.push(Effect::Notice("is draining: it starts no more tests for now".into()));
+                }
+            }
             (WorkMessage::Want(digests), ProxyState::Preparing) => {
                 match self.blobs_left.checked_sub(digests.len()) {
                     Some(left) => {
@@ -309,6 +320,8 @@ impl Core {
                 match self.leases.remove(&lease) {
                     Some(Out::There { case, withdrawn }) => {
                         effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
+                        // A peer without credit does not get the test again, so it may return it.
+                        let withdrawn = withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
                         let ending = ended(case, ending, withdrawn, self.output_cap);
                         // Tests that were withdrawn or returned are leased again, so they are no progress.
                         if !withdrawn && ending.as_expected().is_some() {
@@ -501,6 +514,7 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Elsewhere { .. } => "Elsewhere",
         WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
+        WorkMessage::Draining => "Draining",
         WorkMessage::Refused { .. } => "Refused",
     }
 }

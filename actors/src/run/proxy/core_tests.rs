@@ -95,6 +95,17 @@ impl Bench {
 }
 
 #[test]
+fn a_peer_that_drains_is_not_blamed_for_the_tests_that_it_returns() {
+    let mut bench = Bench::serving();
+    bench.give(1);
+    assert!(matches!(bench.say(WorkMessage::Draining), [Effect::Notice(_)]));
+    assert!(bench.say(WorkMessage::Draining).is_empty(), "it is said once");
+    bench.say(WorkMessage::Ready { credit: 0 });
+    bench.say(WorkMessage::News(vec![finished(1, RemoteEnding::Withdrawn)]));
+    assert_eq!(bench.answers(), [(1, &LeaseResult::Withdrawn)]);
+}
+
+#[test]
 fn the_packet_is_sent_when_it_is_our_turn_and_once() {
     let mut bench = Bench::new();
     bench.take(Input::Up);

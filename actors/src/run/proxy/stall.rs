@@ -21,6 +21,8 @@ const SLOWEST_FETCH: u64 = 1_000_000;
 pub(super) enum Awaited {
     /// The end of the jobs of other clients.
     Turn,
+    /// The end of its draining.
+    Drain,
     /// Its offer to take tests.
     Ready,
     /// The result of any test that it has.
@@ -68,6 +70,7 @@ impl StallWatch {
         self.waited += TICK;
         let (factor, what) = match awaited {
             Awaited::Turn => (QUEUE_FACTOR, "was still busy with other clients after"),
+            Awaited::Drain => (QUEUE_FACTOR, "was still draining after"),
             Awaited::Ready => (1, "was not ready for tests after"),
             Awaited::Result => (1, "finished no test in"),
         };
