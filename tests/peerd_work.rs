@@ -152,3 +152,26 @@ async fn a_client_waits_from_drain_on_to_drain_off() {
     peer.done(&["drain", "off"]);
     client.ready(&Files::new(&[])).await;
 }
+
+#[actix_rt::test]
+async fn a_serial_peer_lets_the_second_client_wait() {
+    let (peer, own, mut first) = connected("[work]\nshare = \"serial\"\n").await;
+    first.turn().await;
+    let mut second = Client::connect(own.home().identity().unwrap(), first.peer, peer.ports().unwrap().work)
+        .await
+        .unwrap();
+    assert_eq!(second.message().await, WorkMessage::Queue { ahead: 1 });
+}
+
+#[actix_rt::test]
+async fn a_test_that_needs_more_time_than_the_peer_allows_has_no_verdict() {
+    let (_peer, _own, mut client) = connected("[work]\nmax-test-seconds = 1\n").await;
+    client.ready(&Files::new(&[("long", "exec sleep 1000")])).await;
+    let mut modest = lease(2, "long");
+    modest.case.timeout = std::time::Duration::from_secs(1);
+    client.say(WorkMessage::Assign(vec![lease(1, "long"), modest]));
+    let endings = client.endings(2).await;
+    let reason = "the test took more than 1 s (work.max-test-seconds)".into();
+    assert_eq!(endings[&1], RemoteEnding::Unable { reason });
+    assert!(matches!(&endings[&2], RemoteEnding::Judged(run) if run.judgement.outcome == Outcome::Timeout));
+}

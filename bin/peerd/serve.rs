@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
-use flotilla_actors::daemon::work::WorkSettings;
+use flotilla_actors::daemon::work::{Patience, WorkSettings};
 use flotilla_actors::daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
 use flotilla_actors::execution::limits::{JobLimits, delegated_cgroup};
 use flotilla_actors::kit::host_name;
@@ -116,6 +116,11 @@ fn work_settings(work: &config::Work) -> WorkSettings {
         limits: JobLimits { cgroups: cgroups.ok(), ..work.limits() },
         store_limit: work.store_bytes(),
         workspace_age: work.workspace_age(),
+        clients: work.clients(),
+        patience: Patience {
+            test: Duration::from_secs(work.max_test_seconds.get().into()),
+            ..Patience::default()
+        },
         drain: Duration::from_secs(work.drain.into()),
         env: work.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
         ..WorkSettings::default()

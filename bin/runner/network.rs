@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flotilla_actors::content::engine::survey;
 use flotilla_actors::content::inputs::{Placed, Selection};
+use flotilla_actors::execution::pool::Permits;
 use flotilla_actors::kit::{Endpoint, unix_seconds};
 use flotilla_actors::net::link::Timing;
 use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession};
@@ -87,6 +88,11 @@ impl Network {
     /// Whether the local daemon answers.
     pub fn has_daemon(&self) -> bool {
         self.daemon.is_some()
+    }
+
+    /// Returns the permits for HEAVY tests and groups, if the local daemon answers.
+    pub fn permits(&self, max_heavy: usize) -> Option<Arc<Permits>> {
+        self.daemon.as_ref().map(|(daemon, _)| daemon.permits(max_heavy))
     }
 
     /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.
@@ -280,7 +286,7 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     let mut peers: Vec<&PeerView> = peers.iter().collect();
     peers.sort_by_key(|peer| {
         let load = peer.load.unwrap_or_default();
-        // Clients that already wait there are served first, so they count most.
+        // The peer is shared with the clients that are there, so they count most.
         let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
         (busy, Reverse(peer.performance.unwrap_or(0)), Reverse(peer.jobs))
     });

@@ -172,6 +172,7 @@ fn options(
     network: &mut Network,
 ) -> RunOptions {
     let Run { tree, settings, control, special, .. } = *run;
+    let max_heavy = settings.max_heavy_tests.map_or(1, NonZeroUsize::get);
     let max_failures = if tree.limits_failures() { MAX_FAILURES } else { 0 };
     RunOptions {
         root: run.root.to_owned(),
@@ -184,7 +185,8 @@ fn options(
         },
         memory: settings.json_test_results.is_some(),
         writes_expected: special.regenerate_expected_files,
-        max_heavy: settings.max_heavy_tests.map_or(1, NonZeroUsize::get),
+        max_heavy,
+        permits: network.permits(max_heavy),
         exit_after_failures: NonZeroU64::new(settings.exit_after_n_failures.unwrap_or(max_failures)),
         // The expected file of a test that should fail may be out of date.
         keep_passing_output: context.shows.passed || special.regenerate_expected_files,

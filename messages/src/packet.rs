@@ -55,7 +55,7 @@ pub struct WorkPacket {
     pub memory: bool,
     /// Maximum number of HEAVY tests that run at a time.
     pub max_heavy: u16,
-    /// Number of tests in the run, as far as it is known; informational.
+    /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a turn.
     pub tests: u64,
     /// When the packet was made, in seconds since 1970; informational.
     pub issued: u64,

@@ -19,6 +19,7 @@ mod keys;
 mod limits;
 #[path = "../machine/mod.rs"]
 mod machine;
+mod neighbours;
 mod planted;
 mod ports;
 mod sandbox;

@@ -17,7 +17,7 @@ use flotilla_actors::trust::TrustedKeys;
 use flotilla_actors::trust::identity::Identity;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
-use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Arg, Fingerprint, Program, TestCase};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -82,6 +82,8 @@ pub struct Client {
     events: UnboundedReceiver<LinkEvent<WorkMessage>>,
     /// Total number of blobs that the peer has requested.
     pub wanted: usize,
+    /// What the peer said last about its users; [`message`](Self::message) skips that.
+    pub share: Option<Share>,
 }
 
 struct Owner(UnboundedSender<LinkEvent<WorkMessage>>);
@@ -110,7 +112,7 @@ impl Client {
         match timeout(PATIENCE, events.recv()).await.unwrap().unwrap() {
             LinkEvent::Up(up) => {
                 let Established { link, exporter, .. } = *up;
-                Ok(Self { identity, peer, link, exporter, events, wanted: 0 })
+                Ok(Self { identity, peer, link, exporter, events, wanted: 0, share: None })
             }
             LinkEvent::Ended(end) => Err(end),
             _ => panic!("neither up nor ended"),
@@ -126,10 +128,13 @@ impl Client {
     }
 
     pub async fn message(&mut self) -> WorkMessage {
-        match self.event().await {
-            LinkEvent::Message(message) => message,
-            LinkEvent::Ended(end) => panic!("ended: {end}"),
-            _ => panic!("no message"),
+        loop {
+            match self.event().await {
+                LinkEvent::Message(WorkMessage::Share(share)) => self.share = Some(share),
+                LinkEvent::Message(message) => return message,
+                LinkEvent::Ended(end) => panic!("ended: {end}"),
+                _ => panic!("no message"),
+            }
         }
     }
 

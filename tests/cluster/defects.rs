@@ -64,7 +64,8 @@ async fn no_test_is_lost_where_a_connection_fails() {
 /// silently and one test after the other.
 #[actix_rt::test]
 async fn a_second_runner_reports_that_it_waits_and_runs_tests_locally_meanwhile() {
-    let cluster = cluster(2).await;
+    let cluster = crate::harness::Cluster::start_with(2, crate::harness::serial).await;
+    cluster.befriend(0, 1).await;
     let home = cluster.peers[0].home().path().to_owned();
     let peer = cluster.daemon(1).addresses().work.to_string();
     let first = Arc::new(Fixture::with(&[("long", "sleep 1000")]));

@@ -246,6 +246,11 @@ impl Elsewhere {
     }
 }
 
+/// Makes a peer serve one client at a time; for [`Cluster::start_with`].
+pub fn serial(_: usize, settings: &mut Settings) {
+    settings.work_settings.clients = std::num::NonZeroU16::MIN;
+}
+
 /// Returns the settings of every peer in these tests.
 pub fn settings(network: Network, route: Route) -> Settings {
     let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));

@@ -23,6 +23,7 @@ mod ports;
 mod redial;
 mod reruns;
 mod run;
+mod sharing;
 mod strangers;
 #[path = "../support/mod.rs"]
 mod support;

@@ -77,6 +77,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         trials: Vec::new(),
         keys: Default::default(),
         viewer: None,
+        permits: None,
         sandbox: None,
         peers,
         unusable_peers: Vec::new(),
@@ -479,7 +480,7 @@ async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
     // Too large to be kept in memory when the inputs are signed; small files are sent as they were then.
     fixture.file("data", "before".repeat(20_000));
     let tree = open(&fixture, 60);
-    let cluster = Cluster::start(4).await;
+    let cluster = Cluster::start_with(4, crate::harness::serial).await;
     cluster.befriend(0, 1).await;
     cluster.approve(1, 2).await;
     cluster.approve(1, 3).await;

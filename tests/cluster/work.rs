@@ -3,12 +3,13 @@
 use flotilla_messages::port::work::WorkMessage;
 use serde_bytes::ByteBuf;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, serial};
 use crate::visitor::{Visitor, stranger};
 
 /// Starts a daemon that trusts a runner's key.
 async fn one_with_a_friend() -> Cluster {
     let mut cluster = Cluster::new(2);
+    serial(0, &mut cluster.peers[0].settings);
     cluster.up(0).await;
     cluster.approve(0, 1).await;
     cluster

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_actors::daemon::Settings;
 use flotilla_actors::run::daemon_client;
 use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::inputs::{Digest, PackPart, Packer};
@@ -13,14 +14,20 @@ use flotilla_messages::{Arg, Exit, Judge, Outcome, Program};
 
 use crate::cable::Cable;
 use crate::client::{Client, Files, lease};
-use crate::harness::{Cluster, Polls};
+use crate::harness::{Cluster, Polls, serial};
 
 /// The number of the peer that runs tests.
 const PEER: usize = 0;
 
 /// Starts a peer that works for this many others; it trusts each of them.
-async fn peer_of(clients: usize) -> Cluster {
+pub async fn peer_of(clients: usize) -> Cluster {
+    peer_with(clients, |_, _| ()).await
+}
+
+/// The same with other settings.
+async fn peer_with(clients: usize, change: fn(usize, &mut Settings)) -> Cluster {
     let mut cluster = Cluster::new(1 + clients);
+    change(PEER, &mut cluster.peers[PEER].settings);
     cluster.up(PEER).await;
     for client in 1..=clients {
         cluster.approve(PEER, client).await;
@@ -28,14 +35,14 @@ async fn peer_of(clients: usize) -> Cluster {
     cluster
 }
 
-async fn connect(cluster: &Cluster, who: usize) -> Client {
+pub async fn connect(cluster: &Cluster, who: usize) -> Client {
     let address = cluster.daemon(PEER).addresses().work;
     let identity = cluster.peers[who].identity();
     Client::connect(identity, cluster.peers[PEER].fingerprint, address).await.unwrap()
 }
 
 /// Returns the peer's workspace for this client.
-fn workspace(cluster: &Cluster, client: usize) -> PathBuf {
+pub fn workspace(cluster: &Cluster, client: usize) -> PathBuf {
     let work = cluster.peers[PEER].home().path().join("work");
     work.join(cluster.peers[client].fingerprint.to_string()).join("root")
 }
@@ -197,7 +204,7 @@ async fn a_key_that_is_revoked_is_worked_for_no_longer() {
 
 #[actix_rt::test]
 async fn clients_wait_in_a_queue_and_know_their_position() {
-    let cluster = peer_of(3).await;
+    let cluster = peer_with(3, serial).await;
     let files = Files::new(&[("good", "exit 0")]);
     let mut first = connect(&cluster, 1).await;
     first.ready(&files).await;
@@ -220,7 +227,7 @@ async fn clients_wait_in_a_queue_and_know_their_position() {
 
 #[actix_rt::test]
 async fn a_client_that_is_cut_off_leaves_nothing_behind_and_the_next_one_is_served() {
-    let cluster = peer_of(2).await;
+    let cluster = peer_with(2, serial).await;
     let files = Files::new(&[
         ("long", "setsid sleep 1000 & echo $TMPDIR > tmp; exec sleep 1000"),
         ("good", "exit 0"),

@@ -165,7 +165,7 @@ fn two_runners_at_once_both_get_all_their_verdicts() {
     }
     fleet.until_clean(&one);
     fleet.until_clean(&other);
-    // Both on the same single peer: the second one waits.
+    // Both on the same single peer, which they share.
     let args = ["--local-jobs=0", "--peer", &fleet.peers[0].address];
     let runs = known.map(|known| Run::start(&fleet.own, known, &args));
     for (run, known) in runs.into_iter().zip(known) {

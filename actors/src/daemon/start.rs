@@ -168,7 +168,7 @@ impl Daemon {
             trusted: worker_keys,
             jobs: settings.jobs,
             store_paths: store_paths(home, &settings.work_settings),
-            settings: settings.work_settings,
+            settings: with_memory_board(home, settings.work_settings),
             confinement,
             dialler: ports.work.dialler(tls.workers, &registry),
         };
@@ -318,6 +318,12 @@ fn store_paths(home: &Home, settings: &WorkSettings) -> StorePaths {
     }
 }
 
+/// Makes the limit of memory one for all jobs together.
+fn with_memory_board(home: &Home, mut settings: WorkSettings) -> WorkSettings {
+    settings.limits.board = std::path::absolute(home.path().join("work/memory")).ok().map(Into::into);
+    settings
+}
+
 /// Starts discovery if the settings enable it.
 fn discovery(
     settings: &Settings,
@@ -439,7 +445,9 @@ struct ListenerPorts<'a> {
 
 impl<'a> ListenerPorts<'a> {
     fn new(settings: &'a Settings, open: &'a Open, boot: u64, extent: Option<Extent>) -> Self {
-        let quotas = PortQuotas::afford(settings.quotas, settings.jobs);
+        // The pipes and directories of a job take about as many descriptors as a job slot.
+        let jobs = settings.jobs.max(settings.work_settings.clients.get());
+        let quotas = PortQuotas::afford(settings.quotas, jobs);
         Self { settings, open, records: LinkRecords::default(), quotas, boot, extent }
     }
 

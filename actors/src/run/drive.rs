@@ -122,6 +122,7 @@ pub async fn drive(
         client: None,
         trials: Trials::new(options.trials, trial_failed),
         viewer: options.viewer.take(),
+        permits: options.permits,
     };
     let LocalExecutor { join, control, sandbox } = match jobs {
         Some(jobs) => start_local(jobs, options.max_heavy, setup, options.sandbox, cases, &scheduler)

@@ -11,6 +11,7 @@ use flotilla_messages::packet::Engine;
 use flotilla_messages::{Fingerprint, RunHeader, Trial};
 
 use crate::content::inputs::Selection;
+use crate::execution::pool::Permits;
 use crate::execution::process::OutputViewer;
 use crate::net::link::Timing;
 use crate::run::daemon_client::DaemonSession;
@@ -41,6 +42,8 @@ pub struct RunOptions {
     pub writes_expected: bool,
     /// Number of HEAVY tests that run at a time; 0 counts as 1.
     pub max_heavy: usize,
+    /// Keeps HEAVY tests and groups apart from those of other runs, see [`DaemonSession::permits`].
+    pub permits: Option<Arc<Permits>>,
     /// Stop after this many unexpected outcomes. Flaky tests count as well if they make the run fail.
     pub exit_after_failures: Option<NonZeroU64>,
     /// Whether to keep the output of tests that ended as expected.

@@ -7,10 +7,11 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Recipient};
 use flotilla_messages::port::work::RemoteLease;
-use flotilla_messages::{CaseId, Cases};
+use flotilla_messages::{CaseId, Cases, TestCase};
 
 use super::proxy::{CaseMaker, MadeCases, Make};
 use crate::execution::confine::Confinement;
@@ -18,8 +19,9 @@ use crate::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult, Order,
 };
 use crate::execution::job_host::{HostOwner, HostSetup, JobHost};
-use crate::execution::pool::Setup;
+use crate::execution::pool::{Permit, Permits, Setup};
 use crate::execution::scratch;
+use crate::kit::shell::run_later;
 
 /// How the tests on this machine are confined.
 #[derive(Clone, Debug)]
@@ -35,6 +37,8 @@ struct SandboxLeases {
     executor: ExecutorId,
     scheduler: Recipient<ExecutorEvent>,
     open: RefCell<BTreeMap<LeaseId, Lease>>,
+    permits: Option<Arc<Permits>>,
+    claimed: RefCell<BTreeMap<LeaseId, Permit>>,
 }
 
 impl SandboxLeases {
@@ -42,7 +46,10 @@ impl SandboxLeases {
         match &kind {
             // The run has chosen the credit.
             ExecutorEventKind::Ready { .. } => return,
-            ExecutorEventKind::Finished { lease, .. } => drop(self.open.borrow_mut().remove(lease)),
+            ExecutorEventKind::Finished { lease, .. } => {
+                self.open.borrow_mut().remove(lease);
+                self.claimed.borrow_mut().remove(lease);
+            }
             _ => {}
         }
         self.scheduler.do_send(ExecutorEvent { executor: self.executor, kind });
@@ -83,7 +90,13 @@ impl Sandbox {
             trials: setup.trials.all(),
             ..HostSetup::bare(confinement)
         };
-        let leases = Rc::new(SandboxLeases { executor, scheduler, open: RefCell::default() });
+        let leases = Rc::new(SandboxLeases {
+            executor,
+            scheduler,
+            open: RefCell::default(),
+            permits: setup.permits,
+            claimed: RefCell::default(),
+        });
         let for_events = Rc::clone(&leases);
         let owner = HostOwner {
             trial_failed: Box::new(move |reason| setup.trials.report(reason)),
@@ -105,7 +118,7 @@ impl Sandbox {
 pub(super) struct SandboxPool {
     sandbox: Rc<Sandbox>,
     maker: Addr<CaseMaker>,
-    /// The leases whose cases are being made.
+    /// The leases whose cases are being made, or that wait for their permits.
     making: BTreeSet<LeaseId>,
 }
 
@@ -113,6 +126,17 @@ impl SandboxPool {
     /// Starts the thread that makes cases.
     pub fn new(sandbox: Rc<Sandbox>, cases: Arc<dyn Cases>) -> io::Result<Self> {
         Ok(Self { sandbox, maker: CaseMaker::start(cases)?, making: BTreeSet::new() })
+    }
+
+    /// Hands a test to the sandbox as soon as it has its permit, unless its lease ends first.
+    fn run(&mut self, lease: LeaseId, case: TestCase, context: &mut Context<Self>) {
+        let leases = &self.sandbox.leases;
+        if leases.claimed.borrow().get(&lease).is_some_and(|permit| !permit.wait(Duration::ZERO)) {
+            run_later(context, Permits::LOOK, move |this, context| this.run(lease, case, context));
+        } else if self.making.remove(&lease) {
+            let urgent = leases.open.borrow().get(&lease).is_some_and(|lease| lease.urgent);
+            self.sandbox.host.run(RemoteLease { lease: lease.0, case, keep_output: true }, urgent);
+        }
     }
 
     fn answer(&self, lease: LeaseId, ending: LeaseResult) {
@@ -140,7 +164,12 @@ impl Handler<Order> for SandboxPool {
                 here.into_iter().for_each(|lease| self.answer(lease, LeaseResult::Withdrawn));
                 self.sandbox.host.withdraw(there.into_iter().map(|lease| lease.0).collect());
             }
-            Order::Stop { kill } => self.sandbox.host.stop(kill),
+            Order::Stop { kill } => {
+                for lease in std::mem::take(&mut self.making) {
+                    self.answer(lease, LeaseResult::Withdrawn);
+                }
+                self.sandbox.host.stop(kill);
+            }
         }
     }
 }
@@ -148,18 +177,20 @@ impl Handler<Order> for SandboxPool {
 impl Handler<MadeCases> for SandboxPool {
     type Result = ();
 
-    fn handle(&mut self, MadeCases(made): MadeCases, _: &mut Self::Context) {
+    fn handle(&mut self, MadeCases(made): MadeCases, context: &mut Self::Context) {
         for (lease, case) in made {
-            if !self.making.remove(&lease) {
-                continue;
-            }
-            let urgent = self.sandbox.leases.open.borrow().get(&lease).is_some_and(|lease| lease.urgent);
             match case {
-                Ok(case) => self
-                    .sandbox
-                    .host
-                    .run(RemoteLease { lease: lease.0, case: *case, keep_output: true }, urgent),
-                Err(failed) => self.answer(lease, LeaseResult::Failed(failed)),
+                _ if !self.making.contains(&lease) => {}
+                Ok(case) => {
+                    let SandboxLeases { permits, claimed, .. } = &*self.sandbox.leases;
+                    let permit = permits.as_ref().and_then(|permits| permits.claim(&case));
+                    claimed.borrow_mut().extend(permit.map(|permit| (lease, permit)));
+                    self.run(lease, *case, context);
+                }
+                Err(failed) => {
+                    self.making.remove(&lease);
+                    self.answer(lease, LeaseResult::Failed(failed));
+                }
             }
         }
     }

@@ -43,6 +43,7 @@ fn options() -> RunOptions {
         trials: Vec::new(),
         keys: Default::default(),
         viewer: None,
+        permits: None,
         sandbox: None,
         peers: None,
         unusable_peers: Vec::new(),

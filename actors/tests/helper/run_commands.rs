@@ -87,6 +87,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         trials: Vec::new(),
         keys: if panics { TypedKeys::Read } else { TypedKeys::Left },
         viewer: None,
+        permits: None,
         sandbox: None,
         peers: None,
         unusable_peers: Vec::new(),

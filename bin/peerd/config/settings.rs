@@ -70,6 +70,10 @@ options! {
         [network] pub address: SocketAddr,
         /// How many tests run at once [default: one per processor].
         [harmless] pub jobs: Option<NonZeroU16>,
+        /// How clients share this machine: fair (test by test) or serial (one whole run after the other).
+        [harmless] pub share: ShareMode,
+        /// How many clients are served at once if sharing is fair; others wait.
+        [harmless] pub max_clients: NonZeroU16,
         /// Disk space in GiB, in the home directory, for tests and engines received from peers.
         [harmless] pub store_limit: NonZeroU32,
         /// Days without a connection after which a peer's workspace is removed.
@@ -78,7 +82,7 @@ options! {
         [program] pub confine: LeastConfinement,
         /// The network of peers' tests: none, loopback (one of their own) or host.
         [network] pub network: TestNetwork,
-        /// Memory in MiB that all tests of a job may use together [default: three quarters of this machine's].
+        /// Memory in MiB that the tests of all jobs may use together [default: three quarters of this machine's].
         [harmless] pub max_memory: Option<NonZeroU32>,
         /// Maximum number of processes and threads of a job [default: 1024, and 128 for each test that runs at once].
         [harmless] pub max_processes: Option<NonZeroU32>,
@@ -88,6 +92,8 @@ options! {
         [harmless] pub min_free_disk: Option<u32>,
         /// Maximum duration of a job in seconds [default: 21600, six hours].
         [harmless] pub max_job_seconds: Option<NonZeroU32>,
+        /// Maximum duration of a test in seconds; a test that needs more goes back to its client.
+        [harmless] pub max_test_seconds: NonZeroU32,
         /// Seconds for which `peerd stop` and `peerd restart` let running tests end.
         [harmless] pub drain: u32,
         /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the runner's harmless ones.
@@ -161,6 +167,17 @@ options! {
         /// Log levels for individual parts of the daemon and for libraries, by name.
         [harmless, table] pub levels: BTreeMap<String, Level>,
     }
+}
+
+/// How clients share a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ShareMode {
+    /// Each client has an equal part of the job slots.
+    Fair,
+    /// One client at a time, in order of arrival.
+    Serial,
 }
 
 /// The least confinement of tests that a machine accepts.
@@ -239,6 +256,8 @@ impl Default for Work {
         Self {
             address: SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9992)),
             jobs: None,
+            share: ShareMode::Fair,
+            max_clients: NonZeroU16::MIN.saturating_add(15),
             store_limit: NonZeroU32::MIN.saturating_add(9),
             workspace_days: NonZeroU16::MIN.saturating_add(13),
             confine: LeastConfinement::Partial,
@@ -248,6 +267,7 @@ impl Default for Work {
             max_disk: None,
             min_free_disk: None,
             max_job_seconds: None,
+            max_test_seconds: NonZeroU32::MIN.saturating_add(3599),
             drain: 60,
             env: BTreeMap::new(),
         }
@@ -323,6 +343,14 @@ impl Work {
     pub fn jobs(&self) -> u16 {
         let processors = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         self.jobs.map_or_else(|| u16::try_from(processors()).unwrap_or(u16::MAX), NonZeroU16::get)
+    }
+
+    /// The number of clients at a time.
+    pub fn clients(&self) -> NonZeroU16 {
+        match self.share {
+            ShareMode::Fair => self.max_clients,
+            ShareMode::Serial => NonZeroU16::MIN,
+        }
     }
 
     /// The limits of each job.

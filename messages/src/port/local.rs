@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::status::Load;
-use crate::Fingerprint;
 use crate::pairing::PairingCode;
+use crate::{Fingerprint, TestCase};
 
 /// The maximum number of peers on one page.
 pub const PEERS_A_PAGE: usize = 64;
@@ -84,6 +84,12 @@ pub enum Question {
         /// Number of slots to reserve.
         slots: u16,
     },
+    /// These tests run on this machine, or wait for their permits. Replaces an earlier list, and lasts until this link
+    /// ends.
+    ClaimPermits {
+        /// A number for each test, not used for another one on this link.
+        tests: Vec<(u64, Exclusion)>,
+    },
     /// Shut down at once.
     Shutdown,
     /// Drain, and shut down when no test of a client runs, or when the time for that is over.
@@ -110,6 +116,23 @@ pub enum Question {
         /// Whether the other machine shows the same code.
         same: bool,
     },
+}
+
+/// Which tests must not run on a machine while this one does, whatever run they belong to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exclusion {
+    /// If the test is HEAVY: how many such tests its run allows at a time.
+    pub max_heavy: Option<u16>,
+    /// The test's group.
+    pub group: Option<String>,
+}
+
+impl Exclusion {
+    /// Returns that of a test; `None` if it may run beside any others.
+    pub fn of(case: &TestCase, max_heavy: u16) -> Option<Self> {
+        case.is_awaited()
+            .then(|| Self { max_heavy: case.heavy.then_some(max_heavy), group: case.group.clone() })
+    }
 }
 
 /// The machine to pair with.
@@ -203,6 +226,8 @@ pub enum Answer {
         /// Number of slots in total.
         of: u16,
     },
+    /// To [`Question::ClaimPermits`]: the tests that may run. Ask again for the others.
+    Permits(Vec<u64>),
     /// To [`Question::PairingNews`]: the next events, at most [`PEERS_A_PAGE`].
     Pairing(Vec<PairingEvent>),
     /// To [`Question::DrainAndShutdown`], if there are jobs to wait for.

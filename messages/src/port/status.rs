@@ -72,7 +72,7 @@ pub struct Load {
     pub running: u16,
     /// Number of job slots claimed by the machine's own user.
     pub claimed: u16,
-    /// Number of clients that are served or wait: those ahead of a new one.
+    /// Number of clients that are served or wait.
     pub waiting: u16,
     /// The one-minute load average in hundredths; `None` where the system does not provide it.
     pub average: Option<u32>,

@@ -9,7 +9,7 @@
 //!    |  <------------- Ready { credit } ------|   the workspace is laid out, the probe has run; again when credit changes
 //!    |-------------- Assign, Withdraw ------->|
 //!    |  <------------- News [ ... ] ----------|
-//!    |-------------- Done ------------------->|   the next client's turn
+//!    |-------------- Done ------------------->|   the job ends
 //! ```
 //!
 //! **Large blobs from peer to peer.** If another peer of the run already has a blob, a client may answer `Want` with
@@ -24,6 +24,8 @@
 //!
 //! Blobs received this way are verified by their digests as always. On any failure the peer sends `Want` to its
 //! client again.
+//!
+//! A peer serves several clients at once, and sends `Share` when their number changes.
 //!
 //! **A peer that drains** sends `Draining` and a credit of 0, answers the leases that have not started as withdrawn, and
 //! says Bye after the last result. Clients in its queue get `Draining` too, and keep waiting.
@@ -92,7 +94,7 @@ pub enum WorkMessage {
         /// The permission to show there.
         ticket: Ticket,
     },
-    /// From another peer, instead of a client: send these blobs of the current job.
+    /// From another peer, instead of a client: send these blobs of the job that the ticket names.
     Fetch {
         /// Digests of large blobs.
         blobs: Vec<Digest>,
@@ -108,6 +110,19 @@ pub enum WorkMessage {
     },
     /// Peer to client: the peer starts no more tests for now. Those that run will end as usual.
     Draining,
+    /// Peer to client, after `Ready` and whenever it changes: who uses the peer. Until then, the client has it alone.
+    Share(Share),
+}
+
+/// Who uses the job slots of a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    /// Number of clients that are ready for tests, including this one. Each has an equal part of `slots`.
+    pub clients: u16,
+    /// Number of job slots for all of them.
+    pub slots: u16,
+    /// Whether the peer's own user runs tests too.
+    pub local_run: bool,
 }
 
 /// Permission to run one test once; answered by exactly one [`Finished`](RemoteNews::Finished).
@@ -193,6 +208,7 @@ impl WorkMessage {
             | Self::Ready { .. }
             | Self::Done
             | Self::Draining
+            | Self::Share(_)
             | Self::Refused { .. } => true,
         }
     }

@@ -74,6 +74,7 @@ fn messages() -> Vec<WorkMessage> {
         WorkMessage::Done,
         WorkMessage::Refused { reason: "not trusted".into() },
         WorkMessage::Draining,
+        WorkMessage::Share(Share { clients: 2, slots: 3, local_run: true }),
     ]
 }
 

@@ -174,11 +174,12 @@ impl BlobStore {
     pub fn put(&mut self, owner: Owner, pack: &Pack, unpacked: &Unpacked) -> Result<(), BlobError> {
         let (here, new): (Vec<_>, Vec<_>) =
             unpacked.parts().partition(|part| self.ledger.home(&part.digest).is_some());
-        // Another owner was faster.
+        // Another owner was faster. Whole blobs are verified even so: the caller lays them out.
         here.iter().for_each(|part| self.abandon_one(owner, part.digest));
         let (whole, pieces): (Vec<_>, Vec<_>) =
             new.into_iter().partition(|part| part.offset == 0 && part.is_last());
-        whole.par_iter().try_for_each(|part| match Digest::of(part.bytes) {
+        let again = here.par_iter().filter(|part| part.offset == 0 && part.is_last());
+        whole.par_iter().chain(again).try_for_each(|part| match Digest::of(part.bytes) {
             actual if actual == part.digest => Ok(()),
             actual => Err(BlobError::NotItsDigest { claimed: part.digest, actual }),
         })?;
@@ -186,8 +187,7 @@ impl BlobStore {
         } else if whole.len() == unpacked.parts().len() {
             self.keep_pack(pack, unpacked)?;
         } else {
-            // The pack also has pieces of large blobs, or blobs already in the store. Keeping all that in a file is not
-            // worth it.
+            // The pack also has pieces of large blobs, or blobs already in the store. They are not worth keeping.
             whole.into_iter().try_for_each(|part| self.keep_blob(part))?;
         }
         pieces.into_iter().try_for_each(|part| self.put_piece(owner, part))

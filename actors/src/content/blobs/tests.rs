@@ -71,6 +71,15 @@ fn incoming(dir: &Path) -> usize {
 }
 
 #[test]
+fn a_blob_that_another_job_has_just_stored_is_verified_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
+    let digest = put(&mut store, b"good");
+    let taken = take(&mut store, Owner(2), &[claimed(digest, b"evil")]);
+    assert!(matches!(taken, Err(BlobError::NotItsDigest { .. })));
+}
+
+#[test]
 fn blobs_survive_a_restart_and_only_missing_ones_are_requested() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();

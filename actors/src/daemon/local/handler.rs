@@ -22,7 +22,7 @@ use crate::daemon::DaemonEvent;
 use crate::daemon::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::daemon::registry::{GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, Unresponsive};
 use crate::daemon::status::{GetListenerState, ListenerState, OwnLoad, StatusHandler};
-use crate::daemon::work::{Claimed, ClientLoad, CountClients, Drain, DrainAndEnd, WorkHandler};
+use crate::daemon::work::{ClaimPermits, Claimed, ClientLoad, CountClients, Drain, DrainAndEnd, WorkHandler};
 use crate::history::{DurationStore, Restored, Stored};
 use crate::kit::DeathWatch;
 use crate::net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, RefusedConnection, SendMessage};
@@ -185,6 +185,9 @@ impl LocalHandler {
             Question::ClaimSlots { slots } => {
                 self.host(host_load::Input::Claim { link, slots });
                 return None;
+            }
+            Question::ClaimPermits { tests } => {
+                return Some(self.ask_work(ClaimPermits(link, tests), Answer::Permits));
             }
             Question::Pair { with } => {
                 let begun = self.dependencies.pairing.send(BeginPairing { client: link, with });
@@ -429,6 +432,7 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
             LinkEvent::Suspected | LinkEvent::Recovered => {}
             LinkEvent::Ended(_) => {
                 self.links.remove(&link);
+                self.dependencies.work.do_send(ClaimPermits(link, Vec::new()));
                 self.host(host_load::Input::LinkEnded(link));
                 self.dependencies.pairing.do_send(EndPairing(link));
             }

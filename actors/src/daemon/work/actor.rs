@@ -37,6 +37,11 @@ use crate::trust::TrustedKeys;
 #[rtype(result = "()")]
 pub struct SessionInput(pub Input);
 
+/// Ends a session that has not received anything, and leaves its link alone.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct DismissSession;
+
 /// Asks for the number of running test processes.
 #[derive(Message)]
 #[rtype(result = "u16")]
@@ -135,7 +140,7 @@ impl WorkSession {
             // Before the client sends its inputs in vain.
             return context.notify(SessionInput(Input::Broken(reason.clone())));
         }
-        let survey = SurveyInputs { client: self.client.key, root: packet.root };
+        let survey = SurveyInputs { job: self.client.id, client: self.client.key, root: packet.root };
         let asked = wrap_future::<_, Self>(self.deps.inputs.send(survey));
         context.spawn(asked.map(|answer, this, context| {
             let input = match answer {
@@ -151,7 +156,7 @@ impl WorkSession {
     /// so that the next pack is received and unpacked while this one is written.
     fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
         let Some(pack) = self.arriving.take() else { return Box::pin(ready(())) };
-        let stored = wrap_future::<_, Self>(self.deps.inputs.send(Put(pack)));
+        let stored = wrap_future::<_, Self>(self.deps.inputs.send(Put(self.client.id, pack)));
         let (done, storing) = oneshot::channel();
         let before = self.storing.replace(storing);
         context.spawn(stored.map(|stored, this, context| {
@@ -173,7 +178,9 @@ impl WorkSession {
 
     fn lay_out(&mut self, context: &mut Context<Self>) {
         let run = RunId::random();
-        let asked = wrap_future::<_, Self>(self.deps.inputs.send(LayOut { tmp: run.to_string() }));
+        let asked = wrap_future::<_, Self>(
+            self.deps.inputs.send(LayOut { job: self.client.id, tmp: run.to_string() }),
+        );
         context.spawn(asked.map(|answer, this, context| match answer {
             Ok(Ok(Laid::Out { root, tmp })) => this.start(run, &Place { root, tmp }, context),
             Ok(Ok(Laid::Lacking)) => this.input(Input::Lacking, context),
@@ -210,7 +217,7 @@ impl WorkSession {
         Input::Broken("internal error: the input store has stopped".into())
     }
 
-    /// Ends what is running. When nothing is left, the next client's turn comes.
+    /// Ends what is running. When nothing is left, another client can have its place.
     fn end(&mut self, context: &mut Context<Self>) {
         self.fetchers.drain(..).for_each(|fetcher| fetcher.do_send(StopFetch));
         if self.ending {
@@ -219,11 +226,14 @@ impl WorkSession {
         self.ending = true;
         let job = self.job.take();
         let inputs = self.deps.inputs.clone();
+        let (link, handler) = (self.client.id, self.handler.clone());
+        handler.do_send(SessionEvent::Ending(link));
         let cleaned = async move {
             if let Some(job) = job {
                 job.end().await;
             }
-            inputs.send(CleanUp).await.is_ok()
+            handler.do_send(SessionEvent::Vacated(link));
+            inputs.send(CleanUp(link)).await.is_ok()
         };
         context.spawn(wrap_future::<_, Self>(cleaned).map(|cleaned, this, context| {
             this.ended = cleaned;
@@ -277,19 +287,19 @@ impl CoreActor for WorkSession {
             Effect::Survey => self.survey(context),
             Effect::Store(pack) => self.arriving = Some(pack),
             Effect::Fetch { blobs, holder, ticket } => {
-                let request = FetchRequest { client: self.client.key, blobs, holder, ticket };
+                let request =
+                    FetchRequest { job: self.client.id, client: self.client.key, blobs, holder, ticket };
                 let SessionDeps { inputs, dialler, .. } = &self.deps;
                 let ended = context.address().recipient();
                 self.fetchers.push(Fetcher::start(request, dialler, inputs.clone(), ended));
             }
             Effect::Prepare => self.lay_out(context),
-            Effect::Run(leases) => {
+            Effect::Demand(demand) => self.handler.do_send(SessionEvent::Demand(self.client.id, demand)),
+            Effect::Run(lease) => {
                 if let Some(job) = &self.job {
                     // The session's credit limits the number of leases.
-                    for lease in leases {
-                        let urgent = lease.case.is_awaited();
-                        job.run(lease, urgent);
-                    }
+                    let urgent = lease.case.is_awaited();
+                    job.run(*lease, urgent);
                 }
             }
             Effect::Withdraw(leases) => {
@@ -363,6 +373,15 @@ impl Handler<SessionInput> for WorkSession {
 
     fn handle(&mut self, SessionInput(input): SessionInput, context: &mut Self::Context) {
         self.input(input, context);
+    }
+}
+
+impl Handler<DismissSession> for WorkSession {
+    type Result = ();
+
+    fn handle(&mut self, _: DismissSession, context: &mut Self::Context) {
+        self.ended = true;
+        context.stop();
     }
 }
 

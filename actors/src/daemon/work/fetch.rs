@@ -28,7 +28,9 @@ use super::input_store::{Cut, CutOut, Fetched, GiveUp, InputStore, PutFetched};
 use super::messages::FetchEnded;
 use crate::daemon::registry::GetWorkAddress;
 use crate::kit::rate_limit::StrangerLog;
-use crate::net::link::{Close, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls, WaitForCapacity};
+use crate::net::link::{
+    Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, Settings, Tls, WaitForCapacity,
+};
 
 /// The maximum time to receive the next piece; on the serving end, the maximum time until there is room to send it.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,6 +67,7 @@ fn may_dial(own: SocketAddr, address: SocketAddr) -> bool {
 
 /// The actor that fetches blobs from one peer.
 pub struct Fetcher {
+    job: LinkId,
     client: Fingerprint,
     wanted: BTreeSet<Digest>,
     ticket: Ticket,
@@ -80,6 +83,8 @@ pub struct Fetcher {
 
 /// A request to fetch blobs from a peer.
 pub struct FetchRequest {
+    /// The link of the client.
+    pub job: LinkId,
     /// The client whose job needs the blobs.
     pub client: Fingerprint,
     /// The digests of the blobs.
@@ -104,7 +109,7 @@ impl Fetcher {
         inputs: Addr<InputStore>,
         ended: Recipient<FetchEnded>,
     ) -> Addr<Self> {
-        let FetchRequest { client, blobs, holder, ticket } = request;
+        let FetchRequest { job, client, blobs, holder, ticket } = request;
         let Dialler { tls, settings, registry, own, failures } = dialler.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
@@ -119,6 +124,7 @@ impl Fetcher {
             }));
             let now = Instant::now();
             Self {
+                job,
                 client,
                 wanted: blobs.into_iter().collect(),
                 ticket,
@@ -151,7 +157,7 @@ impl Fetcher {
             log::info!(target: "work", "cannot fetch {count} blobs from another peer: {why}{left_out}");
         }
         let missing: Vec<_> = self.wanted.iter().copied().collect();
-        let given_up = self.inputs.send(GiveUp { client: self.client, blobs: self.wanted.clone() });
+        let given_up = self.inputs.send(GiveUp { job: self.job, blobs: self.wanted.clone() });
         context.spawn(wrap_future::<_, Self>(given_up).map(|left, this, context| {
             // If the store's actor has died, the session ends by itself.
             let left = left.unwrap_or(missing.len());
@@ -161,7 +167,7 @@ impl Fetcher {
     }
 
     fn put(&mut self, pack: Pack) -> ResponseActFuture<Self, ()> {
-        let put = self.inputs.send(PutFetched { pack, only: self.wanted.clone() });
+        let put = self.inputs.send(PutFetched { job: self.job, pack, only: self.wanted.clone() });
         Box::pin(wrap_future::<_, Self>(put).map(|put, this, context| match put {
             _ if this.is_over => {}
             Ok(Ok(Fetched { left, whole })) => {
@@ -226,15 +232,15 @@ impl Handler<StopFetch> for Fetcher {
     }
 }
 
-/// Sends another peer the requested blobs of this client's job. `held` counts this transfer until it is over.
+/// Sends another peer the requested blobs of the job on this link. `held` counts this transfer until it is over.
 pub async fn serve(
     link: Addr<Link<WorkMessage>>,
     inputs: Addr<InputStore>,
-    client: Fingerprint,
+    job: LinkId,
     blobs: Vec<Digest>,
     held: Rc<()>,
 ) {
-    let reason = match give(&link, &inputs, client, blobs).await {
+    let reason = match give(&link, &inputs, job, blobs).await {
         Ok(()) => "done".to_owned(),
         Err(reason) => {
             link.do_send(SendMessage(WorkMessage::Refused { reason: reason.clone() }));
@@ -248,14 +254,14 @@ pub async fn serve(
 async fn give(
     link: &Addr<Link<WorkMessage>>,
     inputs: &Addr<InputStore>,
-    client: Fingerprint,
+    job: LinkId,
     blobs: Vec<Digest>,
 ) -> Result<(), String> {
     let gone = "the link was closed".to_owned();
     for digest in blobs {
         let mut next = Some(0);
         while let Some(offset) = next {
-            let Cut { pack, next: after } = match inputs.send(CutOut { client, digest, offset }).await {
+            let Cut { pack, next: after } = match inputs.send(CutOut { job, digest, offset }).await {
                 Ok(Ok(Some(cut))) => cut,
                 Ok(Ok(None)) => return Err(format!("blob {digest} is not among the job's large files")),
                 Ok(Err(error)) => return Err(error.to_string()),

@@ -1,4 +1,4 @@
-//! The actor of the Work port, which decides which client is served.
+//! The actor of the Work port, which decides which clients are served and whose tests start.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -13,11 +13,12 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
-use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::port::local::Exclusion;
+use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use tokio::sync::oneshot;
 
-use super::actor::{GetRunning, ServedClient, SessionDeps, SessionInput, WorkSession};
+use super::actor::{DismissSession, GetRunning, ServedClient, SessionDeps, SessionInput, WorkSession};
 use super::admission::AdmissionPolicy;
 use super::fetch::{self, Dialler, MOST_SERVED};
 use super::input_store::{self, InputStore, StorePaths};
@@ -25,6 +26,7 @@ use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
 use super::queue::{ClientQueue, Effect, Input};
 use super::session::{self, Session};
 use super::settings::WorkSettings;
+use super::sharing::{self, Demand, Sharing};
 use crate::content::engine::Host;
 use crate::daemon::DaemonEvent;
 use crate::daemon::status::{GetListenerState, ListenerState};
@@ -59,27 +61,22 @@ pub struct WorkDependencies {
     pub dialler: Dialler,
 }
 
-/// The actor that serves runners of trusted peers, one at a time: the shell of `ClientQueue`.
+/// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
 pub struct WorkHandler {
     own: Fingerprint,
-    jobs: u16,
     host: Arc<Host>,
     deps: SessionDeps,
     /// Its reference count, minus one, is the number of peers that fetch blobs from here.
     served: Rc<()>,
-    /// Job slots that this machine's own user has claimed.
-    claimed: u16,
+    sharing: Sharing,
     queue: ClientQueue,
-    waiting: BTreeMap<LinkId, WaitingClient>,
-    /// The client that is served. Its session owns the link.
-    serving: Option<(LinkId, Addr<WorkSession>)>,
-    /// The key of the served client and the exporter value of its link: what a ticket must name.
-    job: Option<(Fingerprint, [u8; 32])>,
+    waiting: BTreeMap<LinkId, LinkedClient>,
+    serving: BTreeMap<LinkId, Served>,
     /// Receives the load that clients put on this machine.
     load: Recipient<ClientLoad>,
     /// `None` once the actor is stopping.
     listening: Option<Listening>,
-    /// Notifies the shutdown that the session has ended.
+    /// Notifies the shutdown that the last session has ended.
     stopping: Option<oneshot::Sender<()>>,
     /// Whether the daemon shuts down as soon as it has drained.
     leaving: bool,
@@ -87,8 +84,17 @@ pub struct WorkHandler {
     watch: DeathWatch<DaemonEvent>,
 }
 
-/// A client that waits for its turn.
-struct WaitingClient {
+/// A client that has a session.
+struct Served {
+    client: LinkedClient,
+    session: Addr<WorkSession>,
+    /// True until its first message, which shows whether it only fetches blobs. If not, the session gets the link.
+    is_silent: bool,
+}
+
+/// A client and its link.
+#[derive(Clone)]
+struct LinkedClient {
     key: Fingerprint,
     exporter: [u8; 32],
     link: Addr<Link<WorkMessage>>,
@@ -103,6 +109,11 @@ pub struct CountClients;
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Claimed(pub u16);
+
+/// All tests of the local runner with this link that have a permit or wait for one. Returns those that have one.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Vec<u64>")]
+pub struct ClaimPermits(pub LinkId, pub Vec<(u64, Exclusion)>);
 
 /// Begins or ends draining. Returns false if draining cannot end, because a shutdown waits for it.
 #[derive(Clone, Copy, Debug, Message)]
@@ -138,7 +149,8 @@ impl WorkHandler {
         let threads = NonZeroUsize::new(jobs.into()).unwrap_or(NonZeroUsize::MIN);
         Self {
             own,
-            jobs,
+            sharing: Sharing::new(jobs, confinement.as_ref().is_ok_and(Confinement::has_own_network)),
+            queue: ClientQueue::new(settings.clients),
             host: Arc::new(Host::detect()),
             deps: SessionDeps {
                 trusted,
@@ -149,11 +161,8 @@ impl WorkHandler {
                 dialler,
             },
             served: Rc::new(()),
-            claimed: 0,
-            queue: ClientQueue::default(),
             waiting: BTreeMap::new(),
-            serving: None,
-            job: None,
+            serving: BTreeMap::new(),
             load,
             listening: Some(listening),
             stopping: None,
@@ -165,45 +174,57 @@ impl WorkHandler {
 
     /// Starts the session of the client that is served next.
     fn begin(&mut self, id: LinkId, context: &mut Context<Self>) {
-        let Some(WaitingClient { key, exporter, link }) = self.waiting.remove(&id) else { return };
+        let Some(LinkedClient { key, exporter, link }) = self.waiting.remove(&id) else { return };
         let policy = AdmissionPolicy { client: key, own: self.own, exporter, host: Arc::clone(&self.host) };
         let patience = self.deps.settings.patience;
-        let core = Session::new(reactor_now(), policy, patience, self.jobs, self.claimed);
+        let core = Session::new(reactor_now(), policy, patience, self.sharing.share().slots);
         link.do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
         let client = ServedClient { id, key, link: link.clone() };
         let deps = self.deps.clone();
         let session = WorkSession::new(core, client, deps, context.address().recipient()).start();
-        link.do_send(ChangeOwner(session.clone().recipient()));
-        self.serving = Some((id, session));
-        self.job = Some((key, exporter));
+        let client = LinkedClient { key, exporter, link };
+        self.serving.insert(id, Served { client, session, is_silent: true });
     }
 
-    fn tell_session(&self, input: session::Input) {
-        if let Some((_, session)) = &self.serving {
-            session.do_send(SessionInput(input));
+    fn tell_session(&self, link: LinkId, input: session::Input) {
+        if let Some(served) = self.serving.get(&link) {
+            served.session.do_send(SessionInput(input));
+        }
+    }
+
+    fn tell_sessions(&self, input: impl Fn() -> session::Input) {
+        self.serving.keys().for_each(|link| self.tell_session(*link, input()));
+    }
+
+    fn share(&mut self, input: sharing::Input) {
+        let mut effects = Vec::new();
+        self.sharing.handle(reactor_now(), input, &mut effects);
+        for (link, allotment) in effects {
+            self.tell_session(link, session::Input::Allotted(allotment));
         }
     }
 
     fn poll_running(&mut self, context: &mut Context<Self>) {
-        let Some((link, session)) = &self.serving else { return };
-        let link = *link;
-        let asked = wrap_future::<_, Self>(session.send(GetRunning));
-        context.spawn(asked.map(move |running, this, context| {
-            if let Ok(running) = running {
-                this.input(Input::Running { link, running }, context);
-            }
-        }));
+        for (&link, served) in &self.serving {
+            let asked = wrap_future::<_, Self>(served.session.send(GetRunning));
+            context.spawn(asked.map(move |running, this, context| {
+                if let Ok(running) = running {
+                    this.input(Input::Running { link, running }, context);
+                }
+            }));
+        }
     }
 
     /// Serves blobs to a peer in the background. Refuses without a good ticket, or if too many peers are served already.
-    fn serve(&self, WaitingClient { key, link, .. }: WaitingClient, blobs: Vec<Digest>, ticket: &Ticket) {
-        let Some((client, _)) = self.job.filter(|(client, job)| ticket.admits(*client, job, key)) else {
+    fn serve(&self, LinkedClient { key, link, .. }: LinkedClient, blobs: Vec<Digest>, ticket: &Ticket) {
+        let is_named = |client: &LinkedClient| ticket.admits(client.key, &client.exporter, key);
+        let Some((&job, _)) = self.serving.iter().find(|(_, served)| is_named(&served.client)) else {
             return refuse(&link, NO_TICKET);
         };
         if Rc::strong_count(&self.served) > MOST_SERVED {
             return refuse(&link, "too many peers are fetching from here");
         }
-        actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), client, blobs, Rc::clone(&self.served)));
+        actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), job, blobs, Rc::clone(&self.served)));
     }
 }
 
@@ -236,7 +257,7 @@ impl CoreActor for WorkHandler {
                     client.link.do_send(SendMessage(WorkMessage::Draining));
                 }
             }
-            Effect::Drain(on) => self.tell_session(session::Input::Drain(on)),
+            Effect::Drain(on) => self.tell_sessions(|| session::Input::Drain(on)),
             Effect::Begin(link) => self.begin(link, context),
             Effect::Give { link, blobs, ticket } => {
                 if let Some(client) = self.waiting.remove(&link) {
@@ -253,9 +274,11 @@ impl CoreActor for WorkHandler {
                     client.link.do_send(Close { reason });
                 }
             }
-            Effect::Others(others) => self.tell_session(session::Input::Others(others)),
-            Effect::RefuseSession => self.tell_session(session::Input::Refuse(KEY_NOT_TRUSTED.into())),
-            Effect::StopSession(reason) => self.tell_session(session::Input::Stop(reason)),
+            Effect::Others(others) => self.tell_sessions(|| session::Input::Others(others)),
+            Effect::RefuseSession(link) => {
+                self.tell_session(link, session::Input::Refuse(KEY_NOT_TRUSTED.into()));
+            }
+            Effect::StopSession(reason) => self.tell_sessions(|| session::Input::Stop(reason.clone())),
             Effect::Load(client_load) => self.load.do_send(client_load),
         }
     }
@@ -274,14 +297,27 @@ impl Handler<LinkNews<WorkMessage>> for WorkHandler {
 
     fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
         let link = news.link;
-        // The event was already on its way when the link changed its owner.
-        if let Some((_, session)) = self.serving.as_ref().filter(|(serving, _)| *serving == link) {
+        if let Some(Served { client, session, is_silent }) = self.serving.get_mut(&link) {
+            if let LinkEvent::Message(message) = &news.what
+                && std::mem::take(is_silent)
+            {
+                if let WorkMessage::Fetch { blobs, ticket } = message
+                    && blobs.len() <= MOST_FETCHED
+                    && self.deps.trusted.contains(client.key)
+                {
+                    session.do_send(DismissSession);
+                    let fetcher = client.clone();
+                    self.serve(fetcher, blobs.clone(), ticket);
+                    return Box::pin(ready(()));
+                }
+                client.link.do_send(ChangeOwner(session.clone().recipient()));
+            }
             return Box::pin(wrap_future::<_, Self>(session.send(news)).map(|_, _, _| ()));
         }
         match news.what {
             LinkEvent::Up(up) => {
                 let key = up.peer;
-                self.waiting.insert(link, WaitingClient { key, exporter: up.exporter, link: up.link });
+                self.waiting.insert(link, LinkedClient { key, exporter: up.exporter, link: up.link });
                 self.input(Input::Arrived { link, key }, context);
             }
             LinkEvent::Message(message) => {
@@ -304,21 +340,25 @@ impl Handler<SessionEvent> for WorkHandler {
 
     fn handle(&mut self, event: SessionEvent, context: &mut Self::Context) {
         match event {
-            SessionEvent::Ended { link, in_order } => {
-                if self.serving.as_ref().is_none_or(|(serving, _)| *serving != link) {
-                    return;
+            SessionEvent::Demand(link, demand) => {
+                if let Demand::Ready(_) = demand {
+                    self.input(Input::Ready(link), context);
                 }
-                self.serving = None;
-                self.job = None;
+                self.share(sharing::Input::Job(link, demand));
+            }
+            SessionEvent::Ending(link) => self.input(Input::SessionEnding(link), context),
+            SessionEvent::Vacated(link) => self.share(sharing::Input::JobEnded(link)),
+            SessionEvent::Ended { link, in_order } => {
+                self.serving.remove(&link);
                 if !in_order {
                     log::error!(target: "work", "a session did not shut down cleanly");
                     self.watch.give_up();
                 }
-                if let Some(stopping) = self.stopping.take() {
+                if let Some(stopping) = self.stopping.take_if(|_| self.serving.is_empty()) {
                     // The shutdown may no longer be waiting.
                     let _ = stopping.send(());
                 }
-                if self.leaving {
+                if self.leaving && self.serving.is_empty() {
                     self.watch.send(DaemonEvent::Asked);
                 }
                 self.input(Input::SessionEnded(link), context);
@@ -349,8 +389,16 @@ impl Handler<Claimed> for WorkHandler {
     type Result = ();
 
     fn handle(&mut self, Claimed(claimed): Claimed, _: &mut Self::Context) {
-        self.claimed = claimed;
-        self.tell_session(session::Input::Claimed(claimed));
+        self.share(sharing::Input::Claimed(claimed));
+    }
+}
+
+impl Handler<ClaimPermits> for WorkHandler {
+    type Result = Vec<u64>;
+
+    fn handle(&mut self, ClaimPermits(link, tests): ClaimPermits, _: &mut Self::Context) -> Vec<u64> {
+        self.share(sharing::Input::Local(link, tests));
+        self.sharing.permits(link)
     }
 }
 
@@ -373,7 +421,7 @@ impl Handler<DrainAndEnd> for WorkHandler {
     fn handle(&mut self, _: DrainAndEnd, context: &mut Self::Context) -> Self::Result {
         self.leaving = true;
         self.input(Input::Drain(true), context);
-        if self.serving.is_none() {
+        if self.serving.is_empty() {
             self.watch.send(DaemonEvent::Asked);
             return None;
         }
@@ -401,7 +449,7 @@ impl Handler<StopWork> for WorkHandler {
     fn handle(&mut self, StopWork { reason }: StopWork, context: &mut Self::Context) -> Self::Result {
         self.listening = None;
         self.input(Input::Stop(reason), context);
-        let over = self.serving.as_ref().map(|_| {
+        let over = (!self.serving.is_empty()).then(|| {
             let (stopping, over) = oneshot::channel();
             self.stopping = Some(stopping);
             over

@@ -16,6 +16,7 @@ use flotilla_messages::inputs::{
 
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
+use crate::net::link::LinkId;
 
 /// The maximum number of workspaces kept: a hundred clients with 500 MiB each would fill a disk too.
 pub const MOST_WORKSPACES: usize = 32;
@@ -25,7 +26,7 @@ pub const MOST_WORKSPACES: usize = 32;
 pub struct StorePaths {
     /// The directory of all clients' blobs.
     pub blobs: PathBuf,
-    /// The directory with a workspace for each client's key, and with the temporary directories of jobs.
+    /// The directory with the workspaces of clients, and with the temporary directories of jobs.
     pub work: PathBuf,
     /// The maximum size of all blobs in bytes.
     pub limit: u64,
@@ -73,7 +74,7 @@ pub enum StoreError {
         /// The size or the kind that the tree requires.
         expected: String,
     },
-    /// There is no current job.
+    /// There is no such job.
     #[error("internal error: no job")]
     NoJob,
 }
@@ -82,21 +83,25 @@ pub enum StoreError {
 #[derive(Message)]
 #[rtype(result = "Result<Vec<Digest>, StoreError>")]
 pub struct SurveyInputs {
+    /// The job, by the link of its client.
+    pub job: LinkId,
     /// The key of the client.
     pub client: Fingerprint,
     /// The digest of the tree's root directory.
     pub root: Digest,
 }
 
-/// Stores a pack whose blobs are all wanted. Returns the number of blobs still to come.
+/// Stores a pack whose blobs are all wanted by the job on this link. Returns the number of blobs still to come.
 #[derive(Message)]
 #[rtype(result = "Result<usize, StoreError>")]
-pub struct Put(pub Pack);
+pub struct Put(pub LinkId, pub Pack);
 
 /// Stores a pack from another peer, provided that it contains only these blobs.
 #[derive(Message)]
 #[rtype(result = "Result<Fetched, StoreError>")]
 pub struct PutFetched {
+    /// The job, by the link of its client.
+    pub job: LinkId,
     /// The pack that arrived.
     pub pack: Pack,
     /// The blobs that were requested from that peer.
@@ -116,19 +121,19 @@ pub struct Fetched {
 #[derive(Message)]
 #[rtype(result = "usize")]
 pub struct GiveUp {
-    /// The client whose job they were fetched for.
-    pub client: Fingerprint,
+    /// The job, by the link of its client.
+    pub job: LinkId,
     /// The digests of the blobs.
     pub blobs: BTreeSet<Digest>,
 }
 
 /// Reads a piece of a large blob, to be sent to another peer. Returns `None` unless the blob is in the store and is a
-/// file of this client's current job.
+/// file of this job.
 #[derive(Message)]
 #[rtype(result = "Result<Option<Cut>, StoreError>")]
 pub struct CutOut {
-    /// The client that has permitted it.
-    pub client: Fingerprint,
+    /// The job, by the link of its client.
+    pub job: LinkId,
     /// The digest of the blob.
     pub digest: Digest,
     /// Where the piece begins, in bytes.
@@ -148,6 +153,8 @@ pub struct Cut {
 #[derive(Message)]
 #[rtype(result = "Result<Laid, StoreError>")]
 pub struct LayOut {
+    /// The job, by the link of its client.
+    pub job: LinkId,
     /// The name of the job's directory for temporary files.
     pub tmp: String,
 }
@@ -166,28 +173,30 @@ pub enum Laid {
     Lacking,
 }
 
-/// Ends the current job. None of its processes may still be running.
+/// Ends the job on this link. None of its processes may still be running.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct CleanUp;
+pub struct CleanUp(pub LinkId);
 
-/// Ends the current job and closes the store, which saves when blobs were last used.
+/// Ends all jobs and closes the store, which saves when blobs were last used.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct StopInputStore;
 
-/// The blob store, and the workspace of the current job.
+/// The blob store, and the workspaces of the current jobs.
 pub struct InputStore {
     paths: StorePaths,
     store: Option<BlobStore>,
-    job: Option<StoreJob>,
-    jobs: u64,
+    jobs: BTreeMap<LinkId, StoreJob>,
+    /// Number of jobs so far.
+    begun: u64,
 }
 
 struct StoreJob {
     owner: Owner,
     client: Fingerprint,
-    root: Digest,
+    /// The name of its workspace.
+    name: String,
     pin: Option<PinId>,
     /// The files of the tree, once all directories are known.
     files: BTreeSet<Digest>,
@@ -204,7 +213,7 @@ struct StoreJob {
 impl InputStore {
     /// Creates the actor's state. Nothing is opened before the first use.
     pub fn new(paths: StorePaths) -> Self {
-        Self { paths, store: None, job: None, jobs: 0 }
+        Self { paths, store: None, jobs: BTreeMap::new(), begun: 0 }
     }
 
     /// Returns the blob store. The first call opens it, and removes old workspaces and temporary files that an earlier
@@ -219,30 +228,38 @@ impl InputStore {
         self.store.as_mut().ok_or(StoreError::NoJob)
     }
 
-    fn survey(&mut self, client: Fingerprint, root: Digest) -> Result<Vec<Digest>, StoreError> {
-        if self.job.as_ref().is_some_and(|job| job.client != client || job.root != root) {
-            self.end_job();
-        }
+    /// Whether a job has the workspace with this name.
+    fn is_in_use(&self, name: &str) -> bool {
+        self.jobs.values().any(|job| job.name == name)
+    }
+
+    fn survey(&mut self, id: LinkId, client: Fingerprint, root: Digest) -> Result<Vec<Digest>, StoreError> {
         self.store()?;
-        if self.job.is_none() {
-            self.jobs += 1;
-            let owner = Owner(self.jobs);
+        if !self.jobs.contains_key(&id) {
+            self.begun += 1;
+            let owner = Owner(self.begun);
+            // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
+            let mut names = [client.to_string()].into_iter().chain((2..).map(|n| format!("{client}.{n}")));
+            let name = names.find(|name| !self.is_in_use(name)).ok_or(StoreError::NoJob)?;
             let (files, wanted) = (BTreeSet::new(), BTreeMap::new());
             let (workspace, laying) = (None, None);
-            self.job = Some(StoreJob {
-                owner,
-                client,
-                root,
-                pin: None,
-                files,
-                wanted,
-                workspace,
-                laying,
-                laid: None,
-                tmp: None,
-            });
+            self.jobs.insert(
+                id,
+                StoreJob {
+                    owner,
+                    client,
+                    name,
+                    pin: None,
+                    files,
+                    wanted,
+                    workspace,
+                    laying,
+                    laid: None,
+                    tmp: None,
+                },
+            );
         }
-        let job = self.job.as_mut().ok_or(StoreError::NoJob)?;
+        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         if let Some(laying) = &job.laying {
             // All directories were present in an earlier survey, and are pinned.
@@ -271,16 +288,16 @@ impl InputStore {
         job.files = found.files.keys().copied().collect();
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
-            none => none.insert(
-                Workspace::open(work(&self.paths)?.join(job.client.to_string()))?.owned_by(self.paths.user),
-            ),
+            none => {
+                none.insert(Workspace::open(work(&self.paths)?.join(&job.name))?.owned_by(self.paths.user))
+            }
         };
         job.laying = Some(workspace.begin(found)?);
         Ok(files)
     }
 
-    fn put(&mut self, pack: &Pack) -> Result<usize, StoreError> {
-        let job = self.job.as_mut().ok_or(StoreError::NoJob)?;
+    fn put(&mut self, id: LinkId, pack: &Pack) -> Result<usize, StoreError> {
+        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         let unpacked = pack.unpack()?;
         asked_for(&unpacked, &job.wanted)?;
@@ -294,7 +311,7 @@ impl InputStore {
         Ok(job.wanted.len())
     }
 
-    fn put_fetched(&mut self, PutFetched { pack, only }: &PutFetched) -> Result<Fetched, StoreError> {
+    fn put_fetched(&mut self, PutFetched { job, pack, only }: &PutFetched) -> Result<Fetched, StoreError> {
         // The other peer may send only blobs that were requested from it, even if the job wants others too.
         let unpacked = pack.unpack()?;
         if let Some(part) = unpacked.parts().find(|part| !only.contains(&part.digest)) {
@@ -302,19 +319,19 @@ impl InputStore {
         }
         let last = unpacked.parts().filter(PackPart::is_last);
         let whole = last.map(|part| part.digest).collect();
-        Ok(Fetched { left: self.put(pack)?, whole })
+        Ok(Fetched { left: self.put(*job, pack)?, whole })
     }
 
-    fn give_up(&mut self, GiveUp { client, blobs }: &GiveUp) -> usize {
-        let Some(job) = self.job.as_mut().filter(|job| job.client == *client) else { return 0 };
+    fn give_up(&mut self, GiveUp { job, blobs }: &GiveUp) -> usize {
+        let Some(job) = self.jobs.get(job) else { return 0 };
         if let Some(store) = &mut self.store {
             blobs.iter().for_each(|digest| store.abandon_blob(job.owner, *digest));
         }
         job.wanted.len()
     }
 
-    fn cut_out(&mut self, CutOut { client, digest, offset }: &CutOut) -> Result<Option<Cut>, StoreError> {
-        if !self.job.as_ref().is_some_and(|job| job.client == *client && job.files.contains(digest)) {
+    fn cut_out(&mut self, CutOut { job, digest, offset }: &CutOut) -> Result<Option<Cut>, StoreError> {
+        if !self.jobs.get(job).is_some_and(|job| job.files.contains(digest)) {
             return Ok(None);
         }
         let mut packer = Packer::new()?;
@@ -327,10 +344,10 @@ impl InputStore {
         Ok(Some(Cut { pack: packer.finish()?, next: (end < total).then_some(end) }))
     }
 
-    fn lay_out(&mut self, name: &str) -> Result<Laid, StoreError> {
+    fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Laid, StoreError> {
         let tmp = work(&self.paths)?.join("tmp").join(name);
         make_directory(&tmp)?;
-        let job = self.job.as_mut().ok_or(StoreError::NoJob)?;
+        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         job.tmp = Some(tmp.clone());
         let (Some(workspace), Some(laying)) = (&mut job.workspace, job.laying.take()) else {
@@ -357,7 +374,7 @@ impl InputStore {
         }
     }
 
-    /// Removes workspaces of clients that no longer come. Must not be called while there is a current job.
+    /// Removes workspaces of clients that no longer come.
     fn sweep(&self) {
         let entries = match fs::read_dir(&self.paths.work) {
             Ok(entries) => entries,
@@ -366,7 +383,8 @@ impl InputStore {
         };
         let workspace = |entry: io::Result<fs::DirEntry>| {
             let path = entry.ok()?.path();
-            path.file_name()?.to_str()?.parse::<Fingerprint>().ok()?;
+            let name = path.file_name()?.to_str().filter(|name| !self.is_in_use(name))?;
+            name.split('.').next()?.parse::<Fingerprint>().ok()?;
             Some((Workspace::last_used(&path)?, path))
         };
         let mut found: Vec<_> = entries.filter_map(workspace).collect();
@@ -382,12 +400,14 @@ impl InputStore {
     }
 
     fn clear(&mut self) {
-        self.end_job();
+        while let Some(&id) = self.jobs.keys().next() {
+            self.end_job(id);
+        }
         self.sweep();
     }
 
-    fn end_job(&mut self) {
-        let Some(job) = self.job.take() else { return };
+    fn end_job(&mut self, id: LinkId) {
+        let Some(job) = self.jobs.remove(&id) else { return };
         if let Some(tmp) = &job.tmp {
             remove(tmp);
         }
@@ -463,16 +483,16 @@ impl Actor for InputStore {
 impl Handler<SurveyInputs> for InputStore {
     type Result = Result<Vec<Digest>, StoreError>;
 
-    fn handle(&mut self, SurveyInputs { client, root }: SurveyInputs, _: &mut Self::Context) -> Self::Result {
-        self.survey(client, root)
+    fn handle(&mut self, asked: SurveyInputs, _: &mut Self::Context) -> Self::Result {
+        self.survey(asked.job, asked.client, asked.root)
     }
 }
 
 impl Handler<Put> for InputStore {
     type Result = Result<usize, StoreError>;
 
-    fn handle(&mut self, Put(pack): Put, _: &mut Self::Context) -> Self::Result {
-        self.put(&pack)
+    fn handle(&mut self, Put(job, pack): Put, _: &mut Self::Context) -> Self::Result {
+        self.put(job, &pack)
     }
 }
 
@@ -503,16 +523,17 @@ impl Handler<CutOut> for InputStore {
 impl Handler<LayOut> for InputStore {
     type Result = Result<Laid, StoreError>;
 
-    fn handle(&mut self, LayOut { tmp }: LayOut, _: &mut Self::Context) -> Self::Result {
-        self.lay_out(&tmp)
+    fn handle(&mut self, LayOut { job, tmp }: LayOut, _: &mut Self::Context) -> Self::Result {
+        self.lay_out(job, &tmp)
     }
 }
 
 impl Handler<CleanUp> for InputStore {
     type Result = ();
 
-    fn handle(&mut self, _: CleanUp, _: &mut Self::Context) {
-        self.clear();
+    fn handle(&mut self, CleanUp(job): CleanUp, _: &mut Self::Context) {
+        self.end_job(job);
+        self.sweep();
     }
 }
 

@@ -3,15 +3,22 @@
 use actix::Message;
 use flotilla_messages::inputs::Digest;
 
+use super::sharing::Demand;
 use crate::net::link::LinkId;
 
 /// The refusal of a fetch. It is the same whether or not the blobs are here.
-pub const NO_TICKET: &str = "blobs are served only with a ticket for the current job";
+pub const NO_TICKET: &str = "blobs are served only with a ticket for a current job";
 
 /// A message from a session to its handler.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub enum SessionEvent {
+    /// What the job of the client with this link needs.
+    Demand(LinkId, Demand),
+    /// The conversation on this link is over, and the job's processes are being killed.
+    Ending(LinkId),
+    /// They are gone. The workspace is still being cleaned.
+    Vacated(LinkId),
     /// The session has ended. Nothing follows.
     Ended {
         /// The link of the session's client.

@@ -1,32 +1,34 @@
-//! The Work port: runs tests for runners of trusted peers, one client at a time.
+//! The Work port: runs tests for runners of trusted peers, which share its job slots.
 //!
 //! ```text
-//!  Link ──LinkNews──▶ WorkHandler ◀──▶ ClientQueue (a core)
+//!  Link ──LinkNews──▶ WorkHandler ◀──▶ ClientQueue, Sharing (cores)
 //!   │                   │     ▲
 //!   │        SessionInput     SessionEvent
 //!   │ in its turn       ▼     │
-//!   └────LinkNews────▶ WorkSession ◀──▶ Session (a core)
+//!   └────LinkNews────▶ WorkSession* ◀─▶ Session (a core)
 //!                       │   │  ▲
 //!   SurveyInputs, Put,  │   │  └──ExecutorEvent── JobHost ◀──pipes──▶ ProcessRunner*
 //!   LayOut              ▼   └─────────run─────────▲
 //!                   InputStore
 //! ```
 //!
-//! Each job has its own job host and its own directory for temporary files. They end with the job, whether
-//! the client sends Done, its link ends, its key is no longer trusted, or the daemon ends. Only then does the next
-//! client's turn come.
+//! Each job has a workspace, a job host and a directory for temporary files to itself. The last two end with the job,
+//! whether the client sends Done, its link ends, its key is no longer trusted, or the daemon ends. Only then is its
+//! place free for another client.
 //!
-//! The handler owns the link of a client that waits. Once the client's session begins, the session owns it.
+//! The handler owns the link of a client until the first message in its turn. From then on, the session owns it.
 //!
 //! | file | holds |
 //! |---|---|
-//! | `handler` | [`WorkHandler`], the queue's shell |
+//! | `handler` | [`WorkHandler`], the shell of the next two |
 //! | `queue` | which client is served next: a state machine without clock, link or actor |
+//! | `sharing` | whose test starts next: another one |
+//! | `permit_line` | keeps HEAVY tests and groups apart, across all runs |
 //! | `messages` | the messages from sessions and fetchers to their parents |
 //! | `actor` | `WorkSession`, the core's shell |
 //! | `session` | the conversation with one client: a state machine without clock, thread or actor |
 //! | `pace` | how many leases a client may have at a time |
-//! | `patience` | [`Patience`]: how long a client may be silent |
+//! | `patience` | [`Patience`]: how long a client may be silent, and a test may take |
 //! | `admission` | the checks before anything is done: packets, cases, environment |
 //! | `referrals` | how often a client may send this machine to other peers for blobs |
 //! | `fetch` | large blobs from peer to peer |
@@ -43,15 +45,19 @@ mod job;
 mod messages;
 mod pace;
 mod patience;
+mod permit_line;
 mod queue;
 mod referrals;
 mod session;
 #[cfg(test)]
 mod session_tests;
 mod settings;
+mod sharing;
 
 pub use fetch::Dialler;
-pub use handler::{Claimed, CountClients, Drain, DrainAndEnd, StopWork, WorkDependencies, WorkHandler};
+pub use handler::{
+    ClaimPermits, Claimed, CountClients, Drain, DrainAndEnd, StopWork, WorkDependencies, WorkHandler,
+};
 pub use input_store::StorePaths;
 pub use job::confinement;
 pub use messages::ClientLoad;

@@ -9,11 +9,14 @@ use super::*;
 use crate::daemon::work::admission::tests::{case, key, packet, policy};
 use crate::daemon::work::patience::Patience;
 use crate::daemon::work::session::{Effect, Input, Session};
+use crate::daemon::work::session_tests::handle;
+use crate::daemon::work::sharing::Sharing;
 use crate::execution::executor::{Judged, LeaseResult};
 
 /// A session with a simulated pool, and with a client that assigns as many leases as it may.
 struct Loop {
     session: Session,
+    sharing: Sharing,
     now: Duration,
     begun: Instant,
     /// When events happen, with their numbers; the earliest first.
@@ -46,7 +49,8 @@ impl Loop {
     fn new(jobs: u16, length: Duration, latency: Duration) -> Self {
         let begun = Instant::now();
         Self {
-            session: Session::new(begun, policy(), Patience::default(), jobs, 0),
+            session: Session::new(begun, policy(), Patience::default(), jobs),
+            sharing: Sharing::new(jobs, true),
             now: Duration::ZERO,
             begun,
             events: BinaryHeap::new(),
@@ -73,12 +77,10 @@ impl Loop {
     }
 
     fn input(&mut self, input: Input) {
-        let mut effects = Vec::new();
-        self.session.handle(self.begun + self.now, input, &mut effects);
-        for effect in effects {
+        for effect in handle(&mut self.session, &mut self.sharing, self.begun + self.now, input) {
             match effect {
                 Effect::Send(message) => self.at(self.latency, Event::Heard(message)),
-                Effect::Run(leases) => self.pool.extend(leases),
+                Effect::Run(lease) => self.pool.push_back(*lease),
                 Effect::Survey => self.input(Input::Surveyed(Vec::new())),
                 Effect::Prepare => self.input(Input::Prepared),
                 Effect::Admitted(_) => {}

@@ -1,8 +1,10 @@
-//! How long a client may be silent.
+//! How long a client may be silent, and how long its tests may take.
 
 use std::time::Duration;
 
-/// The time limits for a silent client that this machine or another client waits for.
+use flotilla_messages::TestCase;
+
+/// The time limits for a client that this machine or another client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
     /// From its turn to its packet. It may have to scan its inputs first.
@@ -11,12 +13,26 @@ pub struct Patience {
     pub pack: Duration,
     /// Without any lease, while another client waits.
     pub idle: Duration,
+    /// For one test, whatever time limit it asks for.
+    pub test: Duration,
+}
+
+impl Patience {
+    /// Cuts the times that a test asks for. Returns whether its time limit was among them.
+    pub(super) fn cut(&self, case: &mut TestCase) -> bool {
+        let is_cut = case.timeout > self.test;
+        let setup = case.setup.as_mut().map(|setup| &mut setup.timeout);
+        for time in [&mut case.timeout].into_iter().chain(&mut case.term_grace).chain(setup) {
+            *time = self.test.min(*time);
+        }
+        is_cut
+    }
 }
 
 impl Default for Patience {
-    /// One minute, and half a minute for an idle client.
+    /// One minute; half a minute for an idle client, and an hour for a test.
     fn default() -> Self {
         let minute = Duration::from_secs(60);
-        Self { packet: minute, pack: minute, idle: minute / 2 }
+        Self { packet: minute, pack: minute, idle: minute / 2, test: 60 * minute }
     }
 }

@@ -1,9 +1,11 @@
 //! Decides which client of the Work port is served next: a state machine without clock, link or actor.
 //!
-//! One client is served at a time, in order of arrival. A peer that only fetches blobs leaves the queue and is served
-//! alongside.
+//! A limited number of clients is served at a time. The others wait in order of arrival, except that a client whose
+//! inputs are probably here passes those that would have to send theirs. A peer that only fetches blobs leaves the
+//! queue and is served alongside.
 
 use std::collections::VecDeque;
+use std::num::NonZeroU16;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
@@ -12,6 +14,11 @@ use flotilla_messages::ticket::Ticket;
 
 use super::messages::ClientLoad;
 use crate::net::link::{KEY_NOT_TRUSTED, LinkId, SHUTTING_DOWN};
+
+/// How many later clients may pass one that waits.
+const MOST_PASSES: u8 = 4;
+/// How many keys are remembered as having their inputs here.
+const MOST_RECENT: usize = 32;
 
 /// An input of the queue.
 #[derive(Debug)]
@@ -34,9 +41,13 @@ pub enum Input {
     },
     /// The link of a waiting client has ended.
     LinkEnded(LinkId),
-    /// The session of the served client has ended.
+    /// All inputs of a served client are here.
+    Ready(LinkId),
+    /// The job of a served client is over, and is being cleaned up.
+    SessionEnding(LinkId),
+    /// The session of a served client has ended.
     SessionEnded(LinkId),
-    /// The number of the served client's running tests has changed.
+    /// The number of a served client's running tests has changed.
     Running {
         /// The client's link.
         link: LinkId,
@@ -88,22 +99,26 @@ pub enum Effect {
         /// The reason, as text for users.
         reason: String,
     },
-    /// Report to the session whether other clients wait.
+    /// Report to all sessions whether other clients wait.
     Others(bool),
-    /// Report to the session whether this machine drains.
+    /// Report to all sessions whether this machine drains.
     Drain(bool),
-    /// End the session: its client may no longer be served.
-    RefuseSession,
-    /// End the session: this daemon ends, for this reason.
+    /// End this session: its client may no longer be served.
+    RefuseSession(LinkId),
+    /// End all sessions: this daemon ends, for this reason.
     StopSession(String),
     /// The load that clients put on this machine has changed.
     Load(ClientLoad),
 }
 
-/// The served client and the waiting clients.
+/// The served clients and the waiting clients.
 #[derive(Debug, Default)]
 pub struct ClientQueue {
-    serving: Option<Serving>,
+    /// How many clients are served at a time.
+    places: usize,
+    serving: Vec<Serving>,
+    /// The keys whose inputs were here last, the latest first.
+    recent: VecDeque<Fingerprint>,
     waiting: VecDeque<Waiting>,
     /// As last reported by [`Effect::Load`].
     client_load: ClientLoad,
@@ -116,18 +131,28 @@ struct Serving {
     link: LinkId,
     key: Fingerprint,
     running: u16,
+    ending: bool,
 }
 
 #[derive(Debug)]
 struct Waiting {
     link: LinkId,
     key: Fingerprint,
+    /// How many more clients may pass it.
+    passes: u8,
+    /// The place that it was told last; 0 if none.
+    told: u16,
 }
 
 impl ClientQueue {
+    /// Creates a queue that serves this many clients at a time. With one place, nobody passes.
+    pub fn new(places: NonZeroU16) -> Self {
+        Self { places: places.get().into(), ..Self::default() }
+    }
+
     /// Returns the number of clients that are served or waiting.
     pub fn clients(&self) -> u16 {
-        let clients = self.waiting.len() + usize::from(self.serving.is_some());
+        let clients = self.waiting.len() + self.serving.len();
         u16::try_from(clients).unwrap_or(u16::MAX)
     }
 
@@ -138,11 +163,9 @@ impl ClientQueue {
                 effects.push(Effect::Close { link, reason: SHUTTING_DOWN.into() });
             }
             Input::Arrived { link, key } => {
-                self.waiting.push_back(Waiting { link, key });
+                self.arrived(link, key);
                 if self.draining {
                     effects.push(Effect::TellDraining(link));
-                } else if self.serving.is_some() {
-                    self.tell_places(self.waiting.len() - 1, effects);
                 }
                 self.next(effects);
             }
@@ -150,14 +173,24 @@ impl ClientQueue {
             Input::LinkEnded(link) => {
                 self.leaves(link, effects);
             }
-            Input::SessionEnded(link) => {
-                if self.serving.as_ref().is_some_and(|serving| serving.link == link) {
-                    self.serving = None;
-                    self.next(effects);
+            Input::Ready(link) => {
+                if let Some(key) = self.served(link).map(|serving| serving.key) {
+                    self.recent.retain(|other| *other != key);
+                    self.recent.push_front(key);
+                    self.recent.truncate(MOST_RECENT);
                 }
             }
+            Input::SessionEnding(link) => {
+                if let Some(serving) = self.served(link) {
+                    serving.ending = true;
+                }
+            }
+            Input::SessionEnded(link) => {
+                self.serving.retain(|serving| serving.link != link);
+                self.next(effects);
+            }
             Input::Running { link, running } => {
-                if let Some(serving) = self.serving.as_mut().filter(|serving| serving.link == link) {
+                if let Some(serving) = self.served(link) {
                     serving.running = running;
                     self.changed(effects);
                 }
@@ -175,11 +208,26 @@ impl ClientQueue {
                 self.stopped = true;
                 let close = |Waiting { link, .. }| Effect::Close { link, reason: reason.clone() };
                 effects.extend(self.waiting.drain(..).map(close));
-                if self.serving.is_some() {
+                if !self.serving.is_empty() {
                     effects.push(Effect::StopSession(reason));
                 }
             }
         }
+    }
+
+    fn served(&mut self, link: LinkId) -> Option<&mut Serving> {
+        self.serving.iter_mut().find(|serving| serving.link == link)
+    }
+
+    fn arrived(&mut self, link: LinkId, key: Fingerprint) {
+        let is_preferred = self.places > 1 && self.recent.contains(&key);
+        let mut place = self.waiting.len();
+        for passed in self.waiting.iter_mut().rev().take_while(|client| is_preferred && client.passes > 0) {
+            passed.passes -= 1;
+            place -= 1;
+        }
+        let passes = if is_preferred { 0 } else { MOST_PASSES };
+        self.waiting.insert(place, Waiting { link, key, passes, told: 0 });
     }
 
     /// Handles a message that a client sends before its turn.
@@ -204,48 +252,53 @@ impl ClientQueue {
             self.leaves(link, effects);
             effects.push(Effect::Close { link, reason: KEY_NOT_TRUSTED.to_owned() });
         }
-        if self.serving.as_ref().is_some_and(|serving| serving.key == key) {
-            effects.push(Effect::RefuseSession);
-        }
+        let served = self.serving.iter().filter(|serving| serving.key == key);
+        effects.extend(served.map(|serving| Effect::RefuseSession(serving.link)));
     }
 
     /// Removes a waiting client. Returns false if it is not waiting.
     fn leaves(&mut self, link: LinkId, effects: &mut Vec<Effect>) -> bool {
         let Some(place) = self.waiting.iter().position(|client| client.link == link) else { return false };
         self.waiting.remove(place);
-        self.tell_places(place, effects);
+        self.tell_places(effects);
         self.changed(effects);
         true
     }
 
-    /// Begins to serve the next client, if none is being served.
+    /// Begins to serve the next clients, as far as there are places.
     fn next(&mut self, effects: &mut Vec<Effect>) {
-        if self.serving.is_none()
-            && !self.stopped
-            && !self.draining
-            && let Some(Waiting { link, key }) = self.waiting.pop_front()
-        {
-            self.serving = Some(Serving { link, key, running: 0 });
+        while self.serving.len() < self.places && !self.stopped && !self.draining {
+            // Waiting for a workspace that is almost free is faster than laying out another one.
+            let is_cleaned = |key| self.serving.iter().any(|serving| serving.ending && serving.key == key);
+            let place = self.waiting.iter().position(|client| !is_cleaned(client.key));
+            let Some(Waiting { link, key, .. }) = place.and_then(|place| self.waiting.remove(place)) else {
+                break;
+            };
+            self.serving.push(Serving { link, key, running: 0, ending: false });
             effects.push(Effect::Begin(link));
-            self.tell_places(0, effects);
         }
+        self.tell_places(effects);
         self.changed(effects);
     }
 
-    /// Sends their places to the waiting clients from index `from` on.
-    fn tell_places(&self, from: usize, effects: &mut Vec<Effect>) {
-        effects.extend(self.waiting.iter().enumerate().skip(from).map(|(place, client)| {
-            let ahead = u16::try_from(place + 1).unwrap_or(u16::MAX);
-            Effect::TellAhead { link: client.link, ahead }
-        }));
+    /// Tells those who wait for a place how many jobs must end first, if that has changed.
+    fn tell_places(&mut self, effects: &mut Vec<Effect>) {
+        if self.serving.len() < self.places {
+            return;
+        }
+        for (client, ahead) in self.waiting.iter_mut().zip(1..=u16::MAX) {
+            if std::mem::replace(&mut client.told, ahead) != ahead {
+                effects.push(Effect::TellAhead { link: client.link, ahead });
+            }
+        }
     }
 
-    /// Reports whether others wait, since the served client then gets less patience, and the load, for other daemons.
+    /// Reports whether others wait, since served clients then get less patience, and the load, for other daemons.
     fn changed(&mut self, effects: &mut Vec<Effect>) {
-        if self.serving.is_some() {
+        if !self.serving.is_empty() {
             effects.push(Effect::Others(!self.waiting.is_empty()));
         }
-        let running = self.serving.as_ref().map_or(0, |serving| serving.running);
+        let running = self.serving.iter().map(|serving| serving.running).fold(0, u16::saturating_add);
         let client_load = ClientLoad { running, clients: self.clients(), draining: self.draining };
         if client_load != self.client_load {
             self.client_load = client_load;

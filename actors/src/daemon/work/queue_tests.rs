@@ -32,6 +32,10 @@ struct Bench {
 }
 
 impl Bench {
+    fn serial() -> Self {
+        Self { queue: ClientQueue::new(NonZeroU16::MIN), ..Self::default() }
+    }
+
     fn take(&mut self, input: Input) -> Vec<Effect> {
         let mut effects = Vec::new();
         self.queue.handle(input, &mut effects);
@@ -56,7 +60,7 @@ impl Bench {
                     assert!(self.session.is_some());
                     self.others = Some(*others);
                 }
-                Effect::RefuseSession | Effect::StopSession(_) => {
+                Effect::RefuseSession(_) | Effect::StopSession(_) => {
                     assert!(self.session.is_some());
                     self.session_ends = true;
                 }
@@ -81,7 +85,7 @@ impl Bench {
 
 #[test]
 fn clients_are_served_in_the_order_in_which_they_came() {
-    let mut bench = Bench::default();
+    let mut bench = Bench::serial();
     assert_eq!(bench.arrive(0)[0], Effect::Begin(link(0)));
     assert_eq!(bench.arrive(1)[0], Effect::TellAhead { link: link(1), ahead: 1 });
     assert_eq!(bench.arrive(2)[0], Effect::TellAhead { link: link(2), ahead: 2 });
@@ -94,7 +98,7 @@ fn clients_are_served_in_the_order_in_which_they_came() {
 
 #[test]
 fn one_that_fetches_leaves_the_queue_and_one_that_talks_out_of_turn_is_refused() {
-    let mut bench = Bench::default();
+    let mut bench = Bench::serial();
     (0..4).for_each(|number| drop(bench.arrive(number)));
     let blobs = vec![Digest([1; 32])];
     let fetch = || WorkMessage::Fetch { blobs: blobs.clone(), ticket: Ticket::default() };
@@ -119,7 +123,7 @@ fn one_that_fetches_leaves_the_queue_and_one_that_talks_out_of_turn_is_refused()
 
 #[test]
 fn after_the_stop_nobody_is_served() {
-    let mut bench = Bench::default();
+    let mut bench = Bench::serial();
     bench.arrive(0);
     bench.arrive(1);
     let effects = bench.take(Input::Stop("the end".into()));
@@ -132,7 +136,7 @@ fn after_the_stop_nobody_is_served() {
 
 #[test]
 fn clients_wait_until_draining_ends() {
-    let mut bench = Bench::default();
+    let mut bench = Bench::serial();
     (0..2).for_each(|number| drop(bench.arrive(number)));
     assert_eq!(bench.take(Input::Drain(true))[..2], [Effect::Drain(true), Effect::TellDraining(link(1))]);
     bench.end_session();
@@ -141,6 +145,34 @@ fn clients_wait_until_draining_ends() {
     assert_eq!((bench.begun.len(), bench.load.draining), (1, true));
     bench.take(Input::Drain(false));
     assert_eq!(bench.begun, [link(0), link(2)]);
+}
+
+/// Returns the clients that a queue with two places begins to serve, in order.
+fn begun(inputs: impl IntoIterator<Item = Input>) -> Vec<LinkId> {
+    let (mut queue, mut effects) = (ClientQueue::new(NonZeroU16::new(2).unwrap()), Vec::new());
+    inputs.into_iter().for_each(|input| queue.handle(input, &mut effects));
+    effects
+        .into_iter()
+        .filter_map(|effect| if let Effect::Begin(link) = effect { Some(link) } else { None })
+        .collect()
+}
+
+fn arrived(number: u64, of: u64) -> Input {
+    Input::Arrived { link: link(number), key: key(of) }
+}
+
+#[test]
+fn clients_whose_inputs_are_here_pass_another_one_but_only_a_few() {
+    let full = [arrived(0, 0), arrived(1, 0), Input::Ready(link(0)), arrived(2, 2)];
+    let later = (3..8).map(|number| arrived(number, 0));
+    let ends = [1, 3, 4, 5, 6].map(|number| Input::SessionEnded(link(number)));
+    assert_eq!(begun(full.into_iter().chain(later).chain(ends)), [0, 1, 3, 4, 5, 6, 2].map(link));
+}
+
+#[test]
+fn a_client_waits_for_its_workspace_to_be_cleaned_and_keeps_nobody_else_waiting() {
+    let (ending, ended) = (Input::SessionEnding(link(0)), Input::SessionEnded(link(0)));
+    assert_eq!(begun([arrived(0, 0), ending, arrived(1, 0), arrived(2, 2), ended]), [0, 2, 1].map(link));
 }
 
 #[derive(Clone, Debug)]
@@ -170,7 +202,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #[test]
     fn all_know_their_place_and_each_is_served_once_or_has_left(steps in prop::collection::vec(step(), 0..80)) {
-        let mut bench = Bench::default();
+        let mut bench = Bench::serial();
         // The waiting clients, in the simplest possible queue.
         let mut model: Vec<LinkId> = Vec::new();
         let (mut came, mut stopped) = (0, false);

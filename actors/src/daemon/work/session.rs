@@ -17,8 +17,9 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
+    JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
     WorkMessage,
 };
 use flotilla_messages::{Outcome, TestName};
@@ -26,13 +27,11 @@ use flotilla_messages::{Outcome, TestName};
 pub use self::effect::{Effect, Input};
 use super::admission::{AdmissionPolicy, admit, confined};
 use super::messages::NO_TICKET;
-use super::pace::{Pace, least};
+use super::pace::Pace;
 use super::patience::Patience;
 use super::referrals::{Referral, Referrals};
+use super::sharing::{Allotment, Demand};
 use crate::execution::executor::LeaseResult;
-
-/// How many times a local pool's queue the job host gets, if the credit allows: short tests cross its pipes in batches.
-const POOL_QUEUES: usize = 5;
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
@@ -57,6 +56,8 @@ struct LeasedOut {
     keep_output: bool,
     /// Whether the client withdrew it while the pool had it.
     withdrawn: bool,
+    /// Whether it has less time than it asked for.
+    is_cut: bool,
 }
 
 /// Counts of the leases of a client.
@@ -80,9 +81,11 @@ pub struct Session {
     /// Number of packs that are being stored.
     storing: u32,
     referrals: Referrals,
-    /// Number of job slots of this machine, and how many of them its own user has claimed.
-    jobs: u16,
-    claimed: u16,
+    /// Who uses this machine, as far as the client knows.
+    share: Share,
+    /// As in the work packet.
+    tests: u64,
+    max_heavy: u16,
     /// The credit that was sent last, and the highest that was ever sent.
     credit: u32,
     most_credit: u32,
@@ -111,8 +114,8 @@ struct Batch {
 }
 
 impl Session {
-    /// Creates the session of the client that is served next.
-    pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, jobs: u16, claimed: u16) -> Self {
+    /// Creates the session of the client that is served next. `slots` is the number of job slots for all clients.
+    pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, slots: u16) -> Self {
         Self {
             policy,
             patience,
@@ -120,8 +123,9 @@ impl Session {
             rounds: 0,
             storing: 0,
             referrals: Referrals::default(),
-            jobs: jobs.max(1),
-            claimed,
+            share: Share { clients: 1, slots, local_run: false },
+            tests: 0,
+            max_heavy: 1,
             credit: 0,
             most_credit: 0,
             out: BTreeMap::new(),
@@ -181,6 +185,7 @@ impl Session {
             }
             (Input::Prepared, SessionState::Preparing) => {
                 self.state = SessionState::Working;
+                effects.push(Effect::Demand(Demand::Ready(self.tests)));
                 self.tell_credit(0, effects);
             }
             (Input::Lacking, SessionState::Preparing) => self.survey(effects),
@@ -192,12 +197,7 @@ impl Session {
                 self.over(reason, effects);
             }
             (Input::LinkEnded(reason), _) => self.over(reason, effects),
-            (Input::Claimed(claimed), state) => {
-                self.claimed = claimed;
-                if state == SessionState::Working {
-                    self.tell_credit(0, effects);
-                }
-            }
+            (Input::Allotted(allotment), SessionState::Working) => self.allotted(allotment, effects),
             (Input::Others(others), _) => self.others = others,
             (Input::Drain(on), _) => self.drain(on, effects),
             (Input::Recalled { lease, case }, _) => self.recalled(now, lease, *case, effects),
@@ -212,7 +212,6 @@ impl Session {
             _ => {}
         }
         self.return_leases(now, effects);
-        self.pass_on(effects);
         self.watch_idleness(now);
     }
 
@@ -223,6 +222,7 @@ impl Session {
         match (message, self.state) {
             (WorkMessage::Packet(bytes), SessionState::Asked) => match admit(&bytes, &self.policy) {
                 Ok(packet) => {
+                    (self.tests, self.max_heavy) = (packet.tests, packet.max_heavy);
                     effects.push(Effect::Admitted(Box::new(packet)));
                     self.survey(effects);
                 }
@@ -247,7 +247,7 @@ impl Session {
             (WorkMessage::Elsewhere { .. }, _) => {
                 self.refuse("a source of blobs that were not requested".into(), effects);
             }
-            // It is the sender's own turn, so there is no other job that a ticket could be for.
+            // A peer that fetches says so in its first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_), _) => self.refuse("blobs that were not requested".into(), effects),
             (WorkMessage::Assign(leases), SessionState::Working) => self.assign(now, leases, effects),
@@ -266,6 +266,7 @@ impl Session {
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
                 | WorkMessage::Draining
+                | WorkMessage::Share(_)
                 | WorkMessage::Refused { .. },
                 _,
             ) => self.refuse("a message that clients may not send".into(), effects),
@@ -304,9 +305,9 @@ impl Session {
         effects.extend(wants);
     }
 
-    /// Returns the number of job slots for this client. At least one, since the client would otherwise wait forever.
+    /// Returns the most job slots that this client can have: it gets those that others do not use.
     fn slots(&self) -> u16 {
-        self.jobs.saturating_sub(self.claimed).max(1)
+        self.share.slots
     }
 
     /// Sends the credit if it has changed. Small changes from `before` are ignored.
@@ -328,17 +329,28 @@ impl Session {
         if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
             self.pace.starved();
         }
-        for lease in leases {
+        for mut lease in leases {
             let number = lease.lease;
             if self.out.contains_key(&number) {
                 return self.refuse(format!("lease {number} twice"), effects);
             }
-            let out =
-                LeasedOut { arrived: now, queued: None, keep_output: lease.keep_output, withdrawn: false };
+            let is_cut = self.patience.cut(&mut lease.case);
+            let out = LeasedOut {
+                arrived: now,
+                queued: None,
+                keep_output: lease.keep_output,
+                withdrawn: false,
+                is_cut,
+            };
             self.out.insert(number, out);
             match confined(&lease.case) {
-                Ok(()) if lease.case.is_awaited() => self.queue.push_front(lease),
-                Ok(()) => self.queue.push_back(lease),
+                Ok(()) => {
+                    effects.push(Effect::Demand(Demand::Waits(
+                        number,
+                        Exclusion::of(&lease.case, self.max_heavy),
+                    )));
+                    self.queue.push_back(lease);
+                }
                 Err(reason) => {
                     let ending = RemoteEnding::Failed { outcome: Outcome::Fail, reason };
                     self.answer(now, number, ending, effects);
@@ -371,21 +383,20 @@ impl Session {
         self.out.len() - usize::from(self.running)
     }
 
-    /// Gives the pool as many leases as it can take: a queue for its threads if no slot is claimed, and otherwise only
-    /// one lease per free slot.
-    fn pass_on(&mut self, effects: &mut Vec<Effect>) {
-        if self.state != SessionState::Working {
-            return;
-        }
-        let most = if self.claimed == 0 {
-            POOL_QUEUES * least(self.jobs) as usize
-        } else {
-            usize::from(self.slots())
-        };
-        let there = self.out.len() - self.queue.len();
-        let count = most.saturating_sub(there).min(self.queue.len());
-        if count > 0 {
-            effects.push(Effect::Run(self.queue.drain(..count).collect()));
+    fn allotted(&mut self, allotment: Allotment, effects: &mut Vec<Effect>) {
+        match allotment {
+            Allotment::Start(number) => {
+                // A lease that is not there was answered in the meantime, which frees its slot.
+                let at = self.queue.iter().position(|lease| lease.lease == number);
+                effects.extend(at.and_then(|at| self.queue.remove(at)).map(Box::new).map(Effect::Run));
+            }
+            Allotment::Recall => effects.push(Effect::Recall),
+            Allotment::Share(share) => {
+                if mem::replace(&mut self.share, share) != share {
+                    self.tell_credit(0, effects);
+                    effects.push(Effect::Send(WorkMessage::Share(share)));
+                }
+            }
         }
     }
 
@@ -400,6 +411,12 @@ impl Session {
     fn finished(&mut self, now: Instant, lease: u64, ending: LeaseResult, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.get_mut(&lease) else { return };
         if let LeaseResult::Judged(judged) = &ending {
+            // With all of its time it might have passed, so this is no TIMEOUT.
+            if out.is_cut && judged.run.output.timed_out {
+                let seconds = self.patience.test.as_secs();
+                let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
+                return self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
+            }
             // The job host reports a start a little late.
             let latest = now.saturating_duration_since(out.arrived).checked_sub(judged.run.output.duration);
             out.queued = out.queued.map(|queued| queued.min(latest.unwrap_or(queued)));
@@ -414,6 +431,7 @@ impl Session {
     /// Sends the one answer to a lease.
     fn answer(&mut self, now: Instant, lease: u64, ending: RemoteEnding, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.remove(&lease) else { return };
+        effects.push(Effect::Demand(Demand::Ended(lease)));
         self.running -= u16::from(out.queued.is_some());
         let text = match &ending {
             RemoteEnding::Judged(JudgedRun { output, difference, .. }) => {

@@ -15,15 +15,41 @@ use flotilla_messages::{Arg, Captured, Exit, Judgement, Memory, Outcome, Output}
 use super::admission::tests::{case, key, packet, policy};
 use super::patience::Patience;
 use super::session::{Effect, Input, Session};
+use super::sharing::{self, Sharing};
 use crate::execution::executor::{Judged, LeaseResult};
+use crate::net::link::LinkId;
 
 const JOBS: u16 = 2;
 /// Two jobs, and a queue of eight.
 const CREDIT: u32 = 10;
 
+/// Passes an input to the only session of a machine. Returns the effects that are not between the two cores.
+pub(super) fn handle(
+    session: &mut Session,
+    sharing: &mut Sharing,
+    now: Instant,
+    input: Input,
+) -> Vec<Effect> {
+    let (mut effects, mut outer, mut allotted) = (Vec::new(), Vec::new(), Vec::new());
+    session.handle(now, input, &mut effects);
+    for effect in effects {
+        match effect {
+            Effect::Demand(demand) => {
+                sharing.handle(now, sharing::Input::Job(LinkId::Accepted(0), demand), &mut allotted);
+            }
+            other => outer.push(other),
+        }
+    }
+    for (_, allotment) in allotted {
+        outer.extend(handle(session, sharing, now, Input::Allotted(allotment)));
+    }
+    outer
+}
+
 /// A core and its clock.
 struct Bench {
     core: Session,
+    sharing: Sharing,
     now: Instant,
 }
 
@@ -72,10 +98,10 @@ fn passed(lease: u64) -> Input {
 /// Returns the leases that were handed to the pool.
 fn run(effects: &[Effect]) -> Vec<u64> {
     let runs = effects.iter().filter_map(|effect| match effect {
-        Effect::Run(leases) => Some(leases.iter().map(|lease| lease.lease)),
+        Effect::Run(lease) => Some(lease.lease),
         _ => None,
     });
-    runs.flatten().collect()
+    runs.collect()
 }
 
 fn news(effects: &[Effect]) -> Vec<RemoteNews> {
@@ -108,13 +134,21 @@ fn refused(effects: &[Effect]) -> &str {
 impl Bench {
     fn new() -> Self {
         let now = Instant::now();
-        Self { core: Session::new(now, policy(), Patience::default(), JOBS, 0), now }
+        Self {
+            core: Session::new(now, policy(), Patience::default(), JOBS),
+            sharing: Sharing::new(JOBS, true),
+            now,
+        }
     }
 
     fn input(&mut self, input: Input) -> Vec<Effect> {
-        let mut effects = Vec::new();
-        self.core.handle(self.now, input, &mut effects);
-        effects
+        handle(&mut self.core, &mut self.sharing, self.now, input)
+    }
+
+    fn claim(&mut self, slots: u16) -> Vec<Effect> {
+        let mut allotted = Vec::new();
+        self.sharing.handle(self.now, sharing::Input::Claimed(slots), &mut allotted);
+        allotted.into_iter().flat_map(|(_, allotment)| self.input(Input::Allotted(allotment))).collect()
     }
 
     fn said(&mut self, message: WorkMessage) -> Vec<Effect> {
@@ -327,12 +361,12 @@ fn a_large_output_goes_by_itself_and_an_expected_one_stays_behind() {
 fn claimed_slots_hold_leases_back() {
     let mut bench = Bench::working();
     let ready = |credit| Effect::Send(WorkMessage::Ready { credit });
-    assert_eq!(bench.input(Input::Claimed(1)), [ready(9)]);
+    assert_eq!(bench.claim(1)[0], ready(9));
     // The client assigned these before it received the lower credit.
     assert_eq!(run(&bench.input(assign(0..10))), [0]);
     assert_eq!(run(&bench.input(passed(0))), [1]);
-    assert_eq!(bench.input(Input::Claimed(2)), [], "one slot is left in any case");
-    let effects = bench.input(Input::Claimed(0));
+    assert_eq!(bench.claim(2), [], "one slot is left in any case");
+    let effects = bench.claim(0);
     assert_eq!(effects[0], ready(10));
     assert_eq!(run(&effects), Vec::from_iter(2..10));
 }
@@ -340,7 +374,7 @@ fn claimed_slots_hold_leases_back() {
 #[test]
 fn withdrawn_leases_that_wait_are_answered_at_once_and_others_by_the_pool() {
     let mut bench = Bench::working();
-    bench.input(Input::Claimed(1));
+    bench.claim(1);
     bench.input(assign(0..3));
     let effects = bench.said(WorkMessage::Withdraw(vec![0, 1, 99]));
     assert_eq!(effects, [Effect::Withdraw(vec![0])]);

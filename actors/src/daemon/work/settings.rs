@@ -1,6 +1,7 @@
 //! The settings of the Work port.
 
 use std::ffi::OsString;
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use flotilla_messages::Extent;
@@ -28,6 +29,8 @@ pub struct WorkSettings {
     pub limits: JobLimits,
     /// Variables that are set for all tests of peers. They override the client's.
     pub env: Vec<(OsString, OsString)>,
+    /// How many clients are served at a time.
+    pub clients: NonZeroU16,
     /// How long a shutdown that drains waits for running tests.
     pub drain: Duration,
     /// The timeouts for clients.
@@ -46,6 +49,8 @@ impl Default for WorkSettings {
             network: JobNetwork::default(),
             limits: JobLimits::for_slots(1),
             env: Vec::new(),
+            // Twice the links that one key may have.
+            clients: NonZeroU16::MIN.saturating_add(15),
             drain: Duration::from_secs(60),
             patience: Patience::default(),
         }

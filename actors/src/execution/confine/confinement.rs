@@ -23,6 +23,13 @@ pub struct Confinement {
     pub user: Option<u32>,
 }
 
+impl Confinement {
+    /// Whether the tests have a network namespace of their own.
+    pub fn has_own_network(&self) -> bool {
+        self.extent == Extent::Full && self.network != JobNetwork::Host
+    }
+}
+
 /// The network of a job's tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobNetwork {

@@ -46,6 +46,8 @@ pub(super) fn supervise(setup: &HostSetup, orders: &File) -> Result<(), JobError
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {
         if cgroup.ran_out_of_memory() {
             result = Err(Excess::Memory(limits.memory).into());
+        } else if cgroup.gave_way() {
+            result = Err(Excess::SharedMemory(limits.memory).into());
         }
         cgroup.remove();
     }

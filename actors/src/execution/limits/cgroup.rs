@@ -1,8 +1,9 @@
 //! Limits by cgroup v2 (Linux, Documentation/admin-guide/cgroup-v2.rst).
 //!
 //! ```text
-//! peerd.service/daemon    the daemon and its supervisors: a cgroup that limits its children may have no processes
-//! peerd.service/job-ID    a job host and its tests
+//! peerd.service/daemon       the daemon and its supervisors: a cgroup that limits its children may have no processes
+//! peerd.service/jobs         limits the memory of all jobs together
+//! peerd.service/jobs/job-ID  a job host and its tests
 //! ```
 
 use std::fs;
@@ -42,8 +43,12 @@ impl Cgroup {
         let daemon = Self(own.0.join("daemon"));
         fs::create_dir_all(&daemon.0)?;
         daemon.join()?;
-        own.write("cgroup.subtree_control", &CONTROLLERS.map(|name| format!("+{name}")).join(" "))?;
-        Ok(own)
+        let jobs = Self(own.0.join("jobs"));
+        fs::create_dir_all(&jobs.0)?;
+        for parent in [&own, &jobs] {
+            parent.write("cgroup.subtree_control", &CONTROLLERS.map(|name| format!("+{name}")).join(" "))?;
+        }
+        Ok(jobs)
     }
 
     /// Returns the cgroup of a job, without creating it.
@@ -51,12 +56,14 @@ impl Cgroup {
         Self(self.0.join(format!("job-{id}")))
     }
 
-    /// Creates the cgroup. Above `memory` bytes, the kernel kills all of its processes.
+    /// Creates the cgroup. Above `memory` bytes, with the other jobs, the kernel kills all processes of one job.
     pub(crate) fn create(&self, memory: u64, processes: u64) -> io::Result<()> {
         fs::create_dir(&self.0)?;
         // The file is missing if the kernel has no swap.
         let _ = self.write("memory.swap.max", "0");
         self.write("memory.max", &memory.to_string())?;
+        // A little more, so that a job that is too large by itself meets its own limit first.
+        self.write("../memory.max", &(memory + memory / 32).to_string())?;
         self.write("memory.oom.group", "1")?;
         self.write("pids.max", &processes.to_string())
     }
@@ -68,8 +75,17 @@ impl Cgroup {
 
     /// Whether the cgroup has run out of its memory.
     pub(crate) fn ran_out_of_memory(&self) -> bool {
-        let events = self.read("memory.events").unwrap_or_default();
-        events.lines().any(|line| line.strip_prefix("oom ").is_some_and(|count| count != "0"))
+        self.has_event("memory.events", "oom ")
+    }
+
+    /// Whether its processes were killed, and all jobs together have run out of memory.
+    pub(crate) fn gave_way(&self) -> bool {
+        self.has_event("memory.events", "oom_kill ") && self.has_event("../memory.events.local", "oom ")
+    }
+
+    fn has_event(&self, file: &str, event: &str) -> bool {
+        let events = self.read(file).unwrap_or_default();
+        events.lines().any(|line| line.strip_prefix(event).is_some_and(|count| count != "0"))
     }
 
     /// Removes the cgroup, if it exists and has no processes.
@@ -107,7 +123,9 @@ mod tests {
         job.create(1 << 20, 50).unwrap();
         job.join().unwrap();
         for (file, value) in [
-            ("daemon/cgroup.procs", "0"),
+            ("../daemon/cgroup.procs", "0"),
+            ("../cgroup.subtree_control", "+memory +pids"),
+            ("memory.max", "1081344"),
             ("cgroup.subtree_control", "+memory +pids"),
             ("job-a/memory.max", "1048576"),
             ("job-a/memory.oom.group", "1"),
@@ -120,6 +138,10 @@ mod tests {
         assert!(!job.ran_out_of_memory(), "it was the machine that ran out");
         job.write("memory.events", "max 9\noom 1\noom_kill 2\n").unwrap();
         assert!(job.ran_out_of_memory());
+        job.write("memory.events", "oom 0\noom_kill 2\n").unwrap();
+        assert!(!job.gave_way());
+        own.write("memory.events.local", "oom 1\n").unwrap();
+        assert!(job.gave_way() && !job.ran_out_of_memory());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The limits of a job.
 
+use std::ffi::OsString;
 use std::fs;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ const RESERVED_PART: u64 = 8;
 /// The limits of all processes of a job together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobLimits {
-    /// Memory in bytes, including the files in the job's own `/tmp`.
+    /// Memory in bytes, including the files in the job's own `/tmp`. All jobs of a daemon share it.
     pub memory: u64,
     /// The number of processes and threads.
     pub processes: u64,
@@ -35,6 +36,8 @@ pub struct JobLimits {
     pub time: Duration,
     /// The cgroup below which each job gets its own. Without it, memory is measured five times a second.
     pub cgroups: Option<Cgroup>,
+    /// The directory through which jobs without a cgroup learn how much memory the others use.
+    pub board: Option<OsString>,
 }
 
 impl JobLimits {
@@ -49,6 +52,7 @@ impl JobLimits {
             free_disk: 1 << 30,
             time: Duration::from_secs(6 * 60 * 60),
             cgroups: None,
+            board: None,
         }
     }
 

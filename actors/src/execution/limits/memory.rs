@@ -9,18 +9,18 @@ use rustix::fs::{MemfdFlags, fstat, memfd_create};
 
 use crate::execution::procfs;
 
-/// Whether the descendants use more than `limit` bytes together.
-pub(super) fn exceeds(limit: u64) -> bool {
+/// Returns the bytes that the descendants use together. A result of at most `limit` may be too high.
+pub(super) fn used(limit: u64) -> u64 {
     let processes = descendants();
-    let Some(limit) = limit.checked_sub(memory_files(&processes)) else { return true };
+    let files = memory_files(&processes);
     // PSS divides a shared page among its users. Reading it walks the page tables, so the upper bound comes first.
     let proportional = |(thread, resident): &(PathBuf, u64)| {
         sum(&thread.join("smaps_rollup"), &["Pss:", "SwapPss:"])
             .or_else(|| thread.exists().then_some(*resident))
             .unwrap_or(0)
     };
-    processes.iter().map(|(_, resident)| resident).sum::<u64>() > limit
-        && processes.iter().map(proportional).sum::<u64>() > limit
+    let most = files + processes.iter().map(|(_, resident)| resident).sum::<u64>();
+    if most <= limit { most } else { files + processes.iter().map(proportional).sum::<u64>() }
 }
 
 /// Returns, for each descendant, the directory of one of its threads and its resident and swapped bytes.

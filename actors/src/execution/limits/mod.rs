@@ -7,8 +7,10 @@
 //! | `job_limits` | [`JobLimits`], and those of them that the kernel enforces for each process |
 //! | `cgroup` | memory and processes by cgroup v2, where the daemon has a cgroup to itself |
 //! | `memory` | measures the memory of a job without a cgroup |
+//! | `board` | adds up the memory of all jobs without a cgroup |
 //! | `watch` | the supervisor's periodic check |
 
+mod board;
 mod cgroup;
 mod job_limits;
 mod memory;

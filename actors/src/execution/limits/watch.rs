@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::statvfs;
 use walkdir::WalkDir;
 
+use super::board::MemoryBoard;
 use super::job_limits::JobLimits;
 use super::memory;
 use crate::kit::unix_nanos;
@@ -17,6 +18,8 @@ use crate::kit::unix_nanos;
 pub(crate) enum Excess {
     #[error("the job used more than {} MiB of memory (work.max-memory)", .0 >> 20)]
     Memory(u64),
+    #[error("all jobs together used more than {} MiB of memory (work.max-memory)", .0 >> 20)]
+    SharedMemory(u64),
     #[error("the job wrote more than {} MiB of files (work.max-disk)", .0 >> 20)]
     Disk(u64),
     #[error("the disk is almost full: less than {} MiB are free (work.min-free-disk)", .0.div_ceil(1 << 20))]
@@ -37,6 +40,9 @@ pub(crate) struct LimitWatch<'a> {
     written: u64,
     /// The free bytes at the last check.
     free: u64,
+    board: Option<MemoryBoard>,
+    /// Number of checks in a row at which all jobs used too much memory, and this one the most.
+    largest: u32,
 }
 
 impl<'a> LimitWatch<'a> {
@@ -47,12 +53,13 @@ impl<'a> LimitWatch<'a> {
     pub fn new(limits: &'a JobLimits, dirs: &'a [OsString]) -> Self {
         // The clock of files lags by up to 10 ms.
         let begun_at = unix_nanos() - 10_000_000;
-        Self { limits, dirs, begun: Instant::now(), begun_at, written: 0, free: 0 }
+        let board = limits.board.as_deref().map(MemoryBoard::new);
+        Self { limits, dirs, begun: Instant::now(), begun_at, written: 0, free: 0, board, largest: 0 }
     }
 
     /// Checks all limits. `root` is a path of the job's own root directory, if it has one.
     pub fn check(&mut self, root: Option<PathBuf>) -> Result<(), Excess> {
-        let JobLimits { memory, time, .. } = *self.limits;
+        let time = self.limits.time;
         if self.begun.elapsed() > time {
             return Err(Excess::Time(time));
         }
@@ -62,11 +69,25 @@ impl<'a> LimitWatch<'a> {
             let tmpfs =
                 root.filter(|root| device(root) != device("/".as_ref())).and_then(|root| statvfs(root).ok());
             let files = tmpfs.map_or(0, |tmpfs| (tmpfs.f_blocks - tmpfs.f_bfree) * tmpfs.f_frsize);
-            if memory::exceeds(memory.saturating_sub(files)) {
-                return Err(Excess::Memory(memory));
-            }
+            self.check_memory(files)?;
         }
         self.check_disk()
+    }
+
+    /// `files` is the number of bytes in the job's own `/tmp`.
+    fn check_memory(&mut self, files: u64) -> Result<(), Excess> {
+        let limit = self.limits.memory;
+        let others = self.board.as_ref().map(MemoryBoard::others).unwrap_or_default();
+        let left = others.iter().copied().fold(limit, u64::saturating_sub);
+        let used = files + memory::used(left.saturating_sub(files));
+        if used > limit {
+            return Err(Excess::Memory(limit));
+        }
+        self.board.iter().for_each(|board| board.post(used));
+        let is_largest = used > left && others.iter().all(|other| *other <= used);
+        self.largest = if is_largest { self.largest + 1 } else { 0 };
+        // The others measure exactly only once they have seen that memory is short.
+        if self.largest > 2 { Err(Excess::SharedMemory(limit)) } else { Ok(()) }
     }
 
     fn check_disk(&mut self) -> Result<(), Excess> {

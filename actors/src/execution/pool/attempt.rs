@@ -15,6 +15,7 @@ use super::client_paths::{Rewriter, is_machines_fault, is_shortage};
 use super::control::{Control, Setup};
 use super::leased_test::LeasedTest;
 use super::origins::name_origins;
+use super::permits::Permits;
 use super::scratch_dir::ScratchDir;
 use super::tree_file::TreeFiles;
 use crate::execution::executor::{Failed, Judged, LeaseId, LeaseResult};
@@ -35,7 +36,7 @@ pub(super) struct WorkerState<'a> {
 
 /// Runs the lease's test on this thread and judges it. Calls `started` just before the process starts.
 pub(super) fn attempt(
-    WorkerState { worker, scratch_dir }: WorkerState<'_>,
+    state: WorkerState<'_>,
     control: &Control,
     lease: LeaseId,
     test: LeasedTest,
@@ -50,6 +51,24 @@ pub(super) fn attempt(
             Err(unrunnable) => return LeaseResult::Failed(Box::new(Failed::unrunnable(*unrunnable))),
         },
     };
+    let permit = setup.permits.as_ref().and_then(|permits| permits.claim(&case));
+    while permit.as_ref().is_some_and(|permit| !permit.wait(Permits::LOOK)) {
+        if stop_signal.is_raised() {
+            return LeaseResult::Withdrawn;
+        }
+    }
+    run_case(state, control, lease, case, stop_signal, started)
+}
+
+fn run_case(
+    WorkerState { worker, scratch_dir }: WorkerState<'_>,
+    control: &Control,
+    lease: LeaseId,
+    case: TestCase,
+    stop_signal: &StopSignal,
+    started: &mut dyn FnMut(&TestCase),
+) -> LeaseResult {
+    let setup = &control.setup;
     let root = setup.launcher.root();
     let files = TreeFiles { root, of_client: setup.client.is_some() };
     // The client must not see paths of this machine.

@@ -12,6 +12,7 @@ use flotilla_messages::CaseId;
 
 use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
+use super::permits::Permits;
 use super::setups::Setups;
 use super::trials::Trials;
 use crate::execution::executor::LeaseId;
@@ -44,6 +45,8 @@ pub struct Setup {
     pub trials: Trials,
     /// Shows what tests print at once.
     pub viewer: Option<Arc<dyn OutputViewer>>,
+    /// The permits from this machine's daemon, if tests need them.
+    pub permits: Option<Arc<Permits>>,
 }
 
 /// Shared state of a pool's threads, and the means to stop them from any thread, even after the pool's actor has ended.
@@ -236,6 +239,7 @@ mod tests {
             client: None,
             trials: Trials::default(),
             viewer: None,
+            permits: None,
         };
         Control::new(NonZeroUsize::MIN, setup).unwrap()
     }

@@ -11,6 +11,7 @@
 //! | `client_paths` | replaces this machine's paths in the output of a client's tests |
 //! | `tree_file` | reads the files that a case names |
 //! | `local` | the executor actor |
+//! | `permits` | lets HEAVY tests and groups wait for those of other runs |
 //! | `runner` | the actor on each thread |
 //! | `setups` | runs the commands that tests need before them |
 //! | `threads` | the threads of a pool |
@@ -24,6 +25,7 @@ mod debugging;
 mod leased_test;
 mod local;
 mod origins;
+mod permits;
 mod runner;
 mod scratch_dir;
 mod setups;
@@ -36,6 +38,8 @@ pub use control::{Control, Setup};
 pub use debugging::{DebuggingError, debug};
 pub use leased_test::{LeasedTest, QueuedTest};
 pub use local::LocalPool;
+pub(crate) use permits::Permit;
+pub use permits::Permits;
 pub(crate) use runner::panic_text;
 pub use runner::{EventSink, ProcessRunner};
 pub use threads::PoolThreads;

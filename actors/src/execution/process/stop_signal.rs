@@ -84,6 +84,11 @@ impl StopSignal {
         runs
     }
 
+    /// Whether the current lease should end.
+    pub(crate) fn is_raised(&self) -> bool {
+        self.state().stage != StopStage::Run
+    }
+
     /// Ends the running lease and all that begin later.
     pub fn stop(&self, stage: StopStage) {
         let mut state = self.state();

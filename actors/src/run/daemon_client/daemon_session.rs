@@ -1,16 +1,18 @@
 //! The messages between a run and this host's own daemon while tests run.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::{MOST_DURATIONS, PeerView, Question, TestDuration};
+use flotilla_messages::port::local::{Answer, Exclusion, MOST_DURATIONS, PeerView, Question, TestDuration};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::client::{AskError, Client};
+use crate::execution::pool::Permits;
 use crate::run::proxy::{PeerNames, Target};
 
 /// The time between two looks at the daemon's list of peers.
@@ -46,6 +48,35 @@ enum Request {
     SendMessage(Question),
     Durations { configuration: String, answer: oneshot::Sender<Result<Vec<TestDuration>, AskError>> },
     Watch(Recipient<PeerChange>),
+    Permits(PermitSource),
+}
+
+/// Gets the permits of a run from the daemon. Once it is dropped, tests need none.
+#[derive(Debug, Default)]
+struct PermitSource {
+    permits: Arc<Permits>,
+    /// Whether the user knows that tests wait.
+    told: bool,
+}
+
+impl PermitSource {
+    async fn ask(&mut self, client: &mut Client, tests: Vec<(u64, Exclusion)>) -> Result<(), AskError> {
+        let claimed = tests.len();
+        let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
+            return Err(AskError::Other);
+        };
+        if granted.len() < claimed && !std::mem::replace(&mut self.told, true) {
+            log::warn!("HEAVY tests and groups take turns with those of another run on this machine");
+        }
+        self.permits.grant(granted);
+        Ok(())
+    }
+}
+
+impl Drop for PermitSource {
+    fn drop(&mut self) {
+        self.permits.waive();
+    }
 }
 
 impl DaemonSession {
@@ -98,6 +129,13 @@ impl DaemonSession {
     /// Makes the session notify `to` of changes since it has started, each within about two seconds.
     pub fn watch(&self, to: Recipient<PeerChange>) {
         self.request(Request::Watch(to));
+    }
+
+    /// Returns the permits of a run that allows this many HEAVY tests at a time. If the daemon is lost, all are granted.
+    pub fn permits(&self, max_heavy: usize) -> Arc<Permits> {
+        let permits = Arc::new(Permits::new(max_heavy));
+        self.request(Request::Permits(PermitSource { permits: Arc::clone(&permits), told: false }));
+        permits
     }
 
     fn request(&self, request: Request) {
@@ -166,6 +204,7 @@ impl KnownPeers {
 
 async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: KnownPeers) {
     let mut watcher = None;
+    let mut source = PermitSource::default();
     let mut looks = actix_rt::time::interval(PEERS_INTERVAL);
     loop {
         let asked = tokio::select! {
@@ -174,6 +213,10 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                 None => break,
                 Some(Request::Watch(to)) => {
                     watcher = Some(to);
+                    Ok(())
+                }
+                Some(Request::Permits(new)) => {
+                    source = new;
                     Ok(())
                 }
                 Some(Request::Durations { configuration, answer }) => {
@@ -196,6 +239,7 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                     }
                 }
             }),
+            tests = source.permits.due() => source.ask(&mut client, tests).await,
         };
         match asked {
             Ok(()) => {}

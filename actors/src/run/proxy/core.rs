@@ -19,6 +19,7 @@ use flotilla_messages::port::work::{MOST_LEASES, RemoteEnding, RemoteLease, Remo
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
 
+use super::share::KnownShare;
 use super::stall::{Awaited, StallWatch};
 use super::wire_case::size;
 use crate::execution::executor::{ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
@@ -146,6 +147,7 @@ pub struct Core {
     waits: bool,
     /// True once it was reported that the peer drains.
     drains: bool,
+    share: KnownShare,
     keep_output: bool,
     /// The number of the peer's Work port.
     port: u16,
@@ -171,6 +173,7 @@ impl Core {
             state: ProxyState::Dialling,
             waits: false,
             drains: false,
+            share: KnownShare::default(),
             keep_output,
             port,
             leases: BTreeMap::new(),
@@ -225,6 +228,7 @@ impl Core {
 
     /// Gives the peer up if it has kept the run waiting for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
+        effects.extend(self.share.tick().map(Effect::Notice));
         let mut has_tests = false;
         for out in self.leases.values() {
             if let Out::There { case, .. } = out {
@@ -236,6 +240,7 @@ impl Core {
             ProxyState::Queued if self.drains => Awaited::Drain,
             ProxyState::Queued if self.waits => Awaited::Turn,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
+            ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
             // An idle peer owes nothing, and the link has its own limits for dialling.
@@ -262,6 +267,9 @@ impl Core {
             }
             // The number changes as other clients come and go.
             (WorkMessage::Queue { .. }, _) => {}
+            (WorkMessage::Share(share), ProxyState::Serving) => {
+                effects.extend(self.share.set(share).map(Effect::Notice));
+            }
             (WorkMessage::Draining, _) => {
                 if !mem::replace(&mut self.drains, true) {
                     effects.push(Effect::Notice("is draining: it starts no more tests for now".into()));
@@ -514,6 +522,7 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Elsewhere { .. } => "Elsewhere",
         WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
+        WorkMessage::Share(_) => "Share",
         WorkMessage::Draining => "Draining",
         WorkMessage::Refused { .. } => "Refused",
     }

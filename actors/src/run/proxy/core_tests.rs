@@ -95,6 +95,24 @@ impl Bench {
 }
 
 #[test]
+fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() {
+    let share = |clients| {
+        WorkMessage::Share(flotilla_messages::port::work::Share { clients, slots: 4, local_run: false })
+    };
+    let mut bench = Bench::serving();
+    bench.give(1);
+    let told = bench.say(share(2));
+    assert!(matches!(told, [Effect::Notice(text)] if text == "is shared: this run has 1/2 of 4 job slots"));
+    assert_eq!(
+        bench.lasts(|bench, second| {
+            bench.say(share(1 + second as u16 % 3));
+        }),
+        Some(320)
+    );
+    assert!(bench.done.iter().filter(|effect| matches!(effect, Effect::Notice(_))).count() <= 33);
+}
+
+#[test]
 fn a_peer_that_drains_is_not_blamed_for_the_tests_that_it_returns() {
     let mut bench = Bench::serving();
     bench.give(1);

@@ -32,6 +32,7 @@
 //! | `exchange` | [`Exchange`]: where each peer gets a large blob from |
 //! | `cases` | [`CaseMaker`]: makes the cases of leases, away from the arbiter |
 //! | `peer_names` | [`PeerNames`]: what a run calls its peers |
+//! | `share` | this run's share of the peer |
 //! | `stall` | how long a peer may keep the run waiting |
 //! | `target` | [`Target`]: which peer a proxy dials |
 //! | `transfer` | the progress of the inputs that a peer has requested: another state machine |
@@ -44,6 +45,7 @@ mod core;
 mod core_tests;
 mod exchange;
 mod peer_names;
+mod share;
 mod stall;
 mod target;
 mod transfer;

@@ -27,6 +27,8 @@ pub(super) enum Awaited {
     Ready,
     /// The result of any test that it has.
     Result,
+    /// The same, while tests of others may take all of its job slots.
+    Slot,
 }
 
 /// How long a peer has kept the run waiting.
@@ -36,11 +38,13 @@ pub(super) struct StallWatch {
     waited: Duration,
     /// The time that the peer's work may take, on top of the timeout.
     granted: Duration,
+    /// Whether it was shared at any time since the last progress.
+    shared: bool,
 }
 
 impl StallWatch {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { timeout, waited: Duration::ZERO, granted: Duration::ZERO }
+        Self { timeout, waited: Duration::ZERO, granted: Duration::ZERO, shared: false }
     }
 
     /// The peer has delivered what was awaited.
@@ -68,11 +72,14 @@ impl StallWatch {
     /// Counts one [`TICK`] of waiting. Returns the reason to give the peer up, if its time is over.
     pub(super) fn tick(&mut self, awaited: Awaited) -> Option<String> {
         self.waited += TICK;
+        self.shared |= awaited == Awaited::Slot;
         let (factor, what) = match awaited {
             Awaited::Turn => (QUEUE_FACTOR, "was still busy with other clients after"),
             Awaited::Drain => (QUEUE_FACTOR, "was still draining after"),
             Awaited::Ready => (1, "was not ready for tests after"),
-            Awaited::Result => (1, "finished no test in"),
+            Awaited::Result | Awaited::Slot => {
+                (if self.shared { QUEUE_FACTOR } else { 1 }, "finished no test in")
+            }
         };
         let limit = self.timeout.saturating_mul(factor).saturating_add(self.granted);
         (self.waited > limit).then(|| format!("it {what} {} s (--peer-timeout)", limit.as_secs()))

@@ -125,6 +125,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             client: None,
             trials: Default::default(),
             viewer: None,
+            permits: None,
         };
         let jobs = NonZeroUsize::new(2).unwrap();
         let pool = LocalPool::new(HERE, jobs, setup, cases, scheduler.clone().recipient()).unwrap();

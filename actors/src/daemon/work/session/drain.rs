@@ -8,6 +8,7 @@ use flotilla_messages::port::work::{RemoteEnding, RemoteLease, WorkMessage};
 
 use super::effect::Effect;
 use super::{Session, SessionState};
+use crate::daemon::work::sharing::Demand;
 
 impl Session {
     /// Begins or ends draining.
@@ -28,6 +29,7 @@ impl Session {
             return self.answer(now, lease, RemoteEnding::Withdrawn, effects);
         }
         self.queue.push_front(RemoteLease { lease, case, keep_output: out.keep_output });
+        effects.push(Effect::Demand(Demand::Recalled(lease)));
     }
 
     /// While draining, returns the leases that wait, and ends the session after the last result.

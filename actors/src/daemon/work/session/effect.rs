@@ -6,6 +6,7 @@ use flotilla_messages::port::work::{RemoteLease, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{Fingerprint, TestCase, TestName};
 
+use crate::daemon::work::sharing::{Allotment, Demand};
 use crate::execution::executor::LeaseResult;
 
 /// An input of a session.
@@ -56,8 +57,8 @@ pub enum Input {
     },
     /// Whether this machine drains.
     Drain(bool),
-    /// This machine's own user has claimed this many job slots.
-    Claimed(u16),
+    /// A decision about this job's part of the machine.
+    Allotted(Allotment),
     /// Whether other clients wait.
     Others(bool),
     /// Time has passed, see [`Session::deadline`](super::Session::deadline).
@@ -92,8 +93,10 @@ pub enum Effect {
     },
     /// Prepare everything for the first lease.
     Prepare,
-    /// Run these leases, in this order.
-    Run(Vec<RemoteLease>),
+    /// Report to those who share the job slots.
+    Demand(Demand),
+    /// Run this lease.
+    Run(Box<RemoteLease>),
     /// End these leases, unless they have already ended.
     Withdraw(Vec<u64>),
     /// Take back from the pool the leases that it has not begun.

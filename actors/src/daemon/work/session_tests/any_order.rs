@@ -75,11 +75,9 @@ impl Witness {
         for effect in effects {
             prop_assert!(!self.over, "after the end: {:?}", effect);
             match effect {
-                Effect::Run(leases) => {
-                    for lease in leases {
-                        prop_assert!(self.out.contains(&lease.lease), "run and not leased");
-                        prop_assert!(self.pool.insert(lease.lease, false).is_none(), "run twice");
-                    }
+                Effect::Run(lease) => {
+                    prop_assert!(self.out.contains(&lease.lease), "run and not leased");
+                    prop_assert!(self.pool.insert(lease.lease, false).is_none(), "run twice");
                 }
                 Effect::Withdraw(leases) => {
                     prop_assert!(leases.iter().all(|lease| self.out.contains(lease)));
@@ -166,7 +164,7 @@ proptest! {
                     }
                     None => continue,
                 },
-                Step::Claimed(claimed) => bench.input(Input::Claimed(claimed)),
+                Step::Claimed(claimed) => bench.claim(claimed),
                 Step::Others(others) => bench.input(Input::Others(others)),
                 Step::Drain(on) => bench.input(Input::Drain(on)),
                 Step::Recalled(at) => match running.get(at).filter(|lease| !witness.pool[lease]) {
