@@ -24,7 +24,7 @@ use crate::daemon::registry::{
     GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, ServiceReport, Unresponsive,
 };
 use crate::daemon::status::{GetListenerState, ListenerState, OwnLoad, StatusHandler};
-use crate::daemon::work::{Claimed, ClientLoad, CountClients, WorkHandler};
+use crate::daemon::work::{ClaimPermits, Claimed, ClientLoad, CountClients, Drain, DrainAndEnd, WorkHandler};
 use crate::history::{DurationStore, Restored, Stored};
 use crate::kit::DeathWatch;
 use crate::net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, RefusedConnection, SendMessage};
@@ -193,6 +193,9 @@ impl LocalHandler {
                 self.host(host_load::Input::Claim { link, slots });
                 return None;
             }
+            Question::ClaimPermits { tests } => {
+                return Some(self.ask_work(ClaimPermits(link, tests), Answer::Permits));
+            }
             Question::Pair { with } => {
                 let begun = self.dependencies.pairing.send(BeginPairing { client: link, with });
                 return Some(Box::pin(wrap_future(async {
@@ -213,6 +216,19 @@ impl LocalHandler {
             Question::CodesCompared { attempt, same } => {
                 self.dependencies.pairing.do_send(CodesCompared { attempt, same });
                 Answer::Done
+            }
+            Question::Drain { on } => {
+                let answer = |done| if done { Answer::Done } else { refused("peerd is shutting down") };
+                return Some(self.ask_work(Drain(on), answer));
+            }
+            Question::DrainAndShutdown => {
+                log::info!(target: "local", "shutdown requested");
+                return Some(self.ask_work(DrainAndEnd, |limit| match limit {
+                    Some(limit) => {
+                        Answer::Draining { seconds: limit.as_secs().try_into().unwrap_or(u32::MAX) }
+                    }
+                    None => Answer::Done,
+                }));
             }
             Question::Shutdown => {
                 log::info!(target: "local", "shutdown requested");
@@ -241,6 +257,17 @@ impl LocalHandler {
                 store.forget(configuration);
             }
         }
+    }
+
+    fn ask_work<M>(&self, message: M, answer: fn(M::Result) -> Answer) -> ResponseActFuture<Self, Gathered>
+    where
+        M: Message<Result: Send> + Send + 'static,
+        WorkHandler: Handler<M>,
+    {
+        let asked = self.dependencies.work.send(message);
+        Box::pin(wrap_future(async move {
+            Gathered::Answer(asked.await.map_or_else(|_| refused("peerd is shutting down"), answer))
+        }))
     }
 
     fn ask_trust(&self, command: Command) -> ResponseActFuture<Self, Gathered> {
@@ -412,6 +439,7 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
             LinkEvent::Suspected | LinkEvent::Recovered => {}
             LinkEvent::Ended(_) => {
                 self.links.remove(&link);
+                self.dependencies.work.do_send(ClaimPermits(link, Vec::new()));
                 self.host(host_load::Input::LinkEnded(link));
                 self.dependencies.pairing.do_send(EndPairing(link));
             }

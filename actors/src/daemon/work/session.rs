@@ -9,119 +9,33 @@
 //! A message that the client may not send in the current state is answered by a refusal that names it, and the session
 //! ends.
 
+mod drain;
+mod effect;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::inputs::{Digest, Pack};
-use flotilla_messages::packet::WorkPacket;
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
+    JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
     WorkMessage,
 };
-use flotilla_messages::ticket::Ticket;
-use flotilla_messages::{Fingerprint, Outcome, TestName};
+use flotilla_messages::{Outcome, TestName};
 
+pub use self::effect::{Effect, Input};
 use super::admission::{AdmissionPolicy, admit, confined};
 use super::messages::NO_TICKET;
-use super::pace::{Pace, least};
+use super::pace::Pace;
 use super::patience::Patience;
 use super::referrals::{Referral, Referrals};
+use super::sharing::{Allotment, Demand};
 use crate::execution::executor::LeaseResult;
-
-/// How many times a local pool's queue the job host gets, if the credit allows: short tests cross its pipes in batches.
-pub(super) const POOL_QUEUES: usize = 5;
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
 const MOST_ROUNDS: u32 = 200;
-
-/// An input of a session.
-#[derive(Debug)]
-pub enum Input {
-    /// The client sent a message, and is still trusted.
-    Said(WorkMessage),
-    /// The blobs that the survey found missing; empty: all are present.
-    Surveyed(Vec<Digest>),
-    /// A pack is stored.
-    Stored {
-        /// Number of wanted blobs still to come.
-        left: usize,
-    },
-    /// A fetch from another peer has ended.
-    Fetched {
-        /// Number of wanted blobs still to come, including `missing`.
-        left: usize,
-        /// Blobs that the other peer was to send and did not.
-        missing: Vec<Digest>,
-    },
-    /// The workspace is laid out, the pool is running, and the probe has succeeded.
-    Prepared,
-    /// The workspace cannot be laid out, because blobs have disappeared from the store or are damaged.
-    Lacking,
-    /// Something necessary does not work. Reads well after "cannot work for you: ".
-    Broken(String),
-    /// The job host died while it had tests, for this reason.
-    JobDied(String),
-    /// A test's process is about to start.
-    Started {
-        /// The client's number of the lease.
-        lease: u64,
-        /// The test's suite, name and variant.
-        name: TestName,
-    },
-    /// The pool has finished a lease.
-    Finished {
-        /// The client's number of the lease.
-        lease: u64,
-        /// How the lease ended.
-        ending: LeaseResult,
-    },
-    /// This machine's own user has claimed this many job slots.
-    Claimed(u16),
-    /// Whether other clients wait.
-    Others(bool),
-    /// Time has passed, see [`Session::deadline`].
-    Time,
-    /// The client may no longer be served, for this reason.
-    Refuse(String),
-    /// This daemon ends, for this reason. The client may come back to the next one.
-    Stop(String),
-    /// The link has ended, for this reason.
-    LinkEnded(String),
-}
-
-/// An action for the actor.
-#[derive(Debug, PartialEq)]
-pub enum Effect {
-    /// Send a message to the client.
-    Send(WorkMessage),
-    /// The packet is accepted: it describes the job. A survey of the inputs follows.
-    Admitted(Box<WorkPacket>),
-    /// Find out which inputs are missing.
-    Survey,
-    /// Store this pack, provided that all its blobs were requested.
-    Store(Pack),
-    /// Fetch blobs from another peer.
-    Fetch {
-        /// The digests of the blobs.
-        blobs: Vec<Digest>,
-        /// The key of the peer that has the blobs.
-        holder: Fingerprint,
-        /// The client's permission, to be shown there.
-        ticket: Ticket,
-    },
-    /// Prepare everything for the first lease.
-    Prepare,
-    /// Run these leases, in this order.
-    Run(Vec<RemoteLease>),
-    /// End these leases, unless they have already ended.
-    Withdraw(Vec<u64>),
-    /// Close the link in order.
-    Close(String),
-    /// The session has ended. The reason reads well after "ended: ". Nothing follows.
-    Over(String),
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
@@ -140,6 +54,10 @@ struct LeasedOut {
     /// The time from the lease's arrival to the start of its process; `None` before the start.
     queued: Option<Duration>,
     keep_output: bool,
+    /// Whether the client withdrew it while the pool had it.
+    withdrawn: bool,
+    /// Whether it has less time than it asked for.
+    is_cut: bool,
 }
 
 /// Counts of the leases of a client.
@@ -163,9 +81,11 @@ pub struct Session {
     /// Number of packs that are being stored.
     storing: u32,
     referrals: Referrals,
-    /// Number of job slots of this machine, and how many of them its own user has claimed.
-    jobs: u16,
-    claimed: u16,
+    /// Who uses this machine, as far as the client knows.
+    share: Share,
+    /// As in the work packet.
+    tests: u64,
+    max_heavy: u16,
     /// The credit that was sent last, and the highest that was ever sent.
     credit: u32,
     most_credit: u32,
@@ -178,6 +98,7 @@ pub struct Session {
     pace: Pace,
     batch: Batch,
     others: bool,
+    draining: bool,
     /// The time by which the client must do something.
     until: Option<Instant>,
     done: WorkDone,
@@ -193,8 +114,8 @@ struct Batch {
 }
 
 impl Session {
-    /// Creates the session of the client that is served next.
-    pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, jobs: u16, claimed: u16) -> Self {
+    /// Creates the session of the client that is served next. `slots` is the number of job slots for all clients.
+    pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, slots: u16) -> Self {
         Self {
             policy,
             patience,
@@ -202,8 +123,9 @@ impl Session {
             rounds: 0,
             storing: 0,
             referrals: Referrals::default(),
-            jobs: jobs.max(1),
-            claimed,
+            share: Share { clients: 1, slots, local_run: false },
+            tests: 0,
+            max_heavy: 1,
             credit: 0,
             most_credit: 0,
             out: BTreeMap::new(),
@@ -212,6 +134,7 @@ impl Session {
             pace: Pace::default(),
             batch: Batch::default(),
             others: false,
+            draining: false,
             until: Some(now + patience.packet),
             done: WorkDone::default(),
         }
@@ -262,6 +185,7 @@ impl Session {
             }
             (Input::Prepared, SessionState::Preparing) => {
                 self.state = SessionState::Working;
+                effects.push(Effect::Demand(Demand::Ready(self.tests)));
                 self.tell_credit(0, effects);
             }
             (Input::Lacking, SessionState::Preparing) => self.survey(effects),
@@ -279,13 +203,10 @@ impl Session {
                 self.over(reason, effects);
             }
             (Input::LinkEnded(reason), _) => self.over(reason, effects),
-            (Input::Claimed(claimed), state) => {
-                self.claimed = claimed;
-                if state == SessionState::Working {
-                    self.tell_credit(0, effects);
-                }
-            }
+            (Input::Allotted(allotment), SessionState::Working) => self.allotted(allotment, effects),
             (Input::Others(others), _) => self.others = others,
+            (Input::Drain(on), _) => self.drain(on, effects),
+            (Input::Recalled { lease, case }, _) => self.recalled(now, lease, *case, effects),
             (Input::Time, _) => self.time(now, effects),
             (Input::Started { lease, name }, SessionState::Working) => {
                 self.started(now, lease, name, effects);
@@ -296,7 +217,7 @@ impl Session {
             // A late answer, which is no longer needed.
             _ => {}
         }
-        self.pass_on(effects);
+        self.return_leases(now, effects);
         self.watch_idleness(now);
     }
 
@@ -307,6 +228,7 @@ impl Session {
         match (message, self.state) {
             (WorkMessage::Packet(bytes), SessionState::Asked) => match admit(&bytes, &self.policy) {
                 Ok(packet) => {
+                    (self.tests, self.max_heavy) = (packet.tests, packet.max_heavy);
                     effects.push(Effect::Admitted(Box::new(packet)));
                     self.survey(effects);
                 }
@@ -331,7 +253,7 @@ impl Session {
             (WorkMessage::Elsewhere { .. }, _) => {
                 self.refuse("a source of blobs that were not requested".into(), effects);
             }
-            // It is the sender's own turn, so there is no other job that a ticket could be for.
+            // A peer that fetches says so in its first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_), _) => self.refuse("blobs that were not requested".into(), effects),
             (WorkMessage::Assign(leases), SessionState::Working) => self.assign(now, leases, effects),
@@ -350,6 +272,8 @@ impl Session {
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
                 | WorkMessage::JobDied { .. }
+                | WorkMessage::Draining
+                | WorkMessage::Share(_)
                 | WorkMessage::Refused { .. },
                 _,
             ) => self.refuse("a message that clients may not send".into(), effects),
@@ -388,14 +312,14 @@ impl Session {
         effects.extend(wants);
     }
 
-    /// Returns the number of job slots for this client. At least one, since the client would otherwise wait forever.
+    /// Returns the most job slots that this client can have: it gets those that others do not use.
     fn slots(&self) -> u16 {
-        self.jobs.saturating_sub(self.claimed).max(1)
+        self.share.slots
     }
 
     /// Sends the credit if it has changed. Small changes from `before` are ignored.
     fn tell_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
-        let credit = self.pace.credit(self.slots(), before);
+        let credit = if self.draining { 0 } else { self.pace.credit(self.slots(), before) };
         if credit != self.credit {
             self.credit = credit;
             self.most_credit = self.most_credit.max(credit);
@@ -412,16 +336,28 @@ impl Session {
         if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
             self.pace.starved();
         }
-        for lease in leases {
+        for mut lease in leases {
             let number = lease.lease;
             if self.out.contains_key(&number) {
                 return self.refuse(format!("lease {number} twice"), effects);
             }
-            let out = LeasedOut { arrived: now, queued: None, keep_output: lease.keep_output };
+            let is_cut = self.patience.cut(&mut lease.case);
+            let out = LeasedOut {
+                arrived: now,
+                queued: None,
+                keep_output: lease.keep_output,
+                withdrawn: false,
+                is_cut,
+            };
             self.out.insert(number, out);
             match confined(&lease.case) {
-                Ok(()) if lease.case.is_awaited() => self.queue.push_front(lease),
-                Ok(()) => self.queue.push_back(lease),
+                Ok(()) => {
+                    effects.push(Effect::Demand(Demand::Waits(
+                        number,
+                        Exclusion::of(&lease.case, self.max_heavy),
+                    )));
+                    self.queue.push_back(lease);
+                }
                 Err(reason) => {
                     let ending = RemoteEnding::Failed { outcome: Outcome::Fail, reason };
                     self.answer(now, number, ending, effects);
@@ -434,9 +370,8 @@ impl Session {
         let mut begun = Vec::new();
         for &number in leases {
             // A lease that is not out was answered in the meantime.
-            if !self.out.contains_key(&number) {
-                continue;
-            }
+            let Some(out) = self.out.get_mut(&number) else { continue };
+            out.withdrawn = true;
             let before = self.queue.len();
             self.queue.retain(|lease| lease.lease != number);
             if self.queue.len() < before {
@@ -455,21 +390,20 @@ impl Session {
         self.out.len() - usize::from(self.running)
     }
 
-    /// Gives the pool as many leases as it can take: a queue for its threads if no slot is claimed, and otherwise only
-    /// one lease per free slot.
-    fn pass_on(&mut self, effects: &mut Vec<Effect>) {
-        if self.state != SessionState::Working {
-            return;
-        }
-        let most = if self.claimed == 0 {
-            POOL_QUEUES * least(self.jobs) as usize
-        } else {
-            usize::from(self.slots())
-        };
-        let there = self.out.len() - self.queue.len();
-        let count = most.saturating_sub(there).min(self.queue.len());
-        if count > 0 {
-            effects.push(Effect::Run(self.queue.drain(..count).collect()));
+    fn allotted(&mut self, allotment: Allotment, effects: &mut Vec<Effect>) {
+        match allotment {
+            Allotment::Start(number) => {
+                // A lease that is not there was answered in the meantime, which frees its slot.
+                let at = self.queue.iter().position(|lease| lease.lease == number);
+                effects.extend(at.and_then(|at| self.queue.remove(at)).map(Box::new).map(Effect::Run));
+            }
+            Allotment::Recall => effects.push(Effect::Recall),
+            Allotment::Share(share) => {
+                if mem::replace(&mut self.share, share) != share {
+                    self.tell_credit(0, effects);
+                    effects.push(Effect::Send(WorkMessage::Share(share)));
+                }
+            }
         }
     }
 
@@ -484,6 +418,12 @@ impl Session {
     fn finished(&mut self, now: Instant, lease: u64, ending: LeaseResult, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.get_mut(&lease) else { return };
         if let LeaseResult::Judged(judged) = &ending {
+            // With all of its time it might have passed, so this is no TIMEOUT.
+            if out.is_cut && judged.run.output.timed_out {
+                let seconds = self.patience.test.as_secs();
+                let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
+                return self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
+            }
             // The job host reports a start a little late.
             let latest = now.saturating_duration_since(out.arrived).checked_sub(judged.run.output.duration);
             out.queued = out.queued.map(|queued| queued.min(latest.unwrap_or(queued)));
@@ -498,6 +438,7 @@ impl Session {
     /// Sends the one answer to a lease.
     fn answer(&mut self, now: Instant, lease: u64, ending: RemoteEnding, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.remove(&lease) else { return };
+        effects.push(Effect::Demand(Demand::Ended(lease)));
         self.running -= u16::from(out.queued.is_some());
         let text = match &ending {
             RemoteEnding::Judged(JudgedRun { output, difference, .. }) => {

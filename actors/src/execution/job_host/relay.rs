@@ -46,6 +46,7 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         writes_expected: setup.writes_expected,
         scratch: setup.scratch.into(),
         client: setup.client,
+        permits: None,
         trials: Trials::new(setup.trials, move |reason| for_trials.send(&HostEvent::TrialFailed(reason))),
         viewer: setup.viewed.then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
     };
@@ -86,6 +87,13 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 }
             }
             HostOrder::Withdraw(leases) => control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId))),
+            HostOrder::Recall => {
+                let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
+                for lease in &leases {
+                    outbox.state().open.remove(lease);
+                }
+                outbox.send(&HostEvent::Recalled(leases));
+            }
             HostOrder::Stop { kill } => control.stop(kill),
             HostOrder::Pause => {
                 paused.clear();

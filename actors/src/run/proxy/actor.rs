@@ -120,6 +120,13 @@ pub enum ProxyEvent {
         /// The peer's own words, if it has refused.
         refusal: Option<String>,
     },
+    /// There is something to tell the user.
+    Notice {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+        /// Reads well after the peer's name.
+        text: String,
+    },
     /// The peer has sent its first result since it joined.
     Worked {
         /// The executor number of the proxy.
@@ -405,6 +412,9 @@ impl CoreActor for PeerProxy {
             Effect::Worked => {
                 self.report_service(None);
                 self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor });
+            }
+            Effect::Notice(text) => {
+                self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
             }
             Effect::News(what) => {
                 self.job.news.do_send(ExecutorEvent { executor: self.executor, kind: what });

@@ -19,6 +19,7 @@ use flotilla_messages::port::work::{MOST_LEASES, RemoteEnding, RemoteLease, Remo
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
 
+use super::share::KnownShare;
 use super::stall::{Awaited, StallWatch};
 use super::wire_case::size;
 use crate::execution::executor::{Death, ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
@@ -102,6 +103,8 @@ pub enum Effect {
         /// Number of clients ahead of this run.
         ahead: u16,
     },
+    /// Tell the user this; it reads well after the peer's name.
+    Notice(String),
     /// The peer has sent its first result.
     Worked,
     /// Report to the scheduler. Only after [`Effect::Join`].
@@ -144,6 +147,9 @@ pub struct Core {
     state: ProxyState,
     /// True once it was reported that the peer serves other clients first.
     waits: bool,
+    /// True once it was reported that the peer drains.
+    drains: bool,
+    share: KnownShare,
     keep_output: bool,
     /// The number of the peer's Work port.
     port: u16,
@@ -168,6 +174,8 @@ impl Core {
         Self {
             state: ProxyState::Dialling,
             waits: false,
+            drains: false,
+            share: KnownShare::default(),
             keep_output,
             port,
             leases: BTreeMap::new(),
@@ -229,6 +237,7 @@ impl Core {
 
     /// Gives the peer up if it has kept the run waiting for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
+        effects.extend(self.share.tick().map(Effect::Notice));
         let mut has_tests = false;
         for out in self.leases.values() {
             if let Out::There { case, .. } = out {
@@ -237,8 +246,10 @@ impl Core {
             }
         }
         let awaited = match self.state {
+            ProxyState::Queued if self.drains => Awaited::Drain,
             ProxyState::Queued if self.waits => Awaited::Turn,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
+            ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
             // An idle peer owes nothing, and the link has its own limits for dialling.
@@ -265,6 +276,14 @@ impl Core {
             }
             // The number changes as other clients come and go.
             (WorkMessage::Queue { .. }, _) => {}
+            (WorkMessage::Share(share), ProxyState::Serving) => {
+                effects.extend(self.share.set(share).map(Effect::Notice));
+            }
+            (WorkMessage::Draining, _) => {
+                if !mem::replace(&mut self.drains, true) {
+                    effects.push(Effect::Notice("is draining: it starts no more tests for now".into()));
+                }
+            }
             (WorkMessage::Want(digests), ProxyState::Preparing) => {
                 match self.blobs_left.checked_sub(digests.len()) {
                     Some(left) => {
@@ -321,6 +340,8 @@ impl Core {
                 match self.leases.remove(&lease) {
                     Some(Out::There { case, withdrawn }) => {
                         effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
+                        // A peer without credit does not get the test again, so it may return it.
+                        let withdrawn = withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
                         let ending = ended(case, ending, withdrawn, self.output_cap);
                         // Tests that were withdrawn or returned are leased again, so they are no progress.
                         if !withdrawn && ending.as_expected().is_some() {
@@ -518,6 +539,8 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
         WorkMessage::JobDied { .. } => "JobDied",
+        WorkMessage::Share(_) => "Share",
+        WorkMessage::Draining => "Draining",
         WorkMessage::Refused { .. } => "Refused",
     }
 }
