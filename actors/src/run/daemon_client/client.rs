@@ -17,6 +17,9 @@ use crate::trust::identity::Identity;
 
 /// Maximum time for an answer; the daemon may have to write trust to a disk first.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// During a flood of connections, the daemon drops one that is silent for a few milliseconds, as ours is if this process
+/// has to wait for a CPU.
+const CONNECT_TRIES: u32 = 10;
 
 /// Why there is no link to a daemon.
 #[derive(Debug, thiserror::Error)]
@@ -98,6 +101,16 @@ impl Client {
     /// [`ConnectError`].
     pub async fn connect(address: impl Into<Endpoint>, identity: &Identity) -> Result<Self, ConnectError> {
         let address = address.into();
+        for _ in 1..CONNECT_TRIES {
+            match Self::connect_once(address.clone(), identity).await {
+                Err(ConnectError::Refused { end: End::Cut(_), .. }) => {}
+                other => return other,
+            }
+        }
+        Self::connect_once(address, identity).await
+    }
+
+    async fn connect_once(address: Endpoint, identity: &Identity) -> Result<Self, ConnectError> {
         let own = identity.fingerprint();
         // The link checks the daemon's key, rather than the handshake, so that the error can name another identity.
         let tls = Tls::new(identity.signing_key(), Admission::AnyKey(TrustedKeys::from_iter([own])))?;
