@@ -67,6 +67,8 @@ pub enum ExecutorEventKind {
         /// The number of jobs plus the queue ahead of them.
         credit: usize,
     },
+    /// The executor's machine has this many job slots. Without this event, the scheduler guesses them from the credit.
+    Slots(usize),
     /// A test's process is about to be started.
     Started {
         /// The lease that it runs under.

@@ -408,8 +408,8 @@ impl Handler<ExecutorEvent> for WorkSession {
         self.mishaps.note(self.client.key, &what);
         let input = match what {
             ExecutorEventKind::Started { lease, name, .. } => Input::Started { lease: lease.0, name },
-            // Only proxies emit this event.
-            ExecutorEventKind::Queued { .. } => return,
+            // Only proxies emit these events.
+            ExecutorEventKind::Queued { .. } | ExecutorEventKind::Slots(_) => return,
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),

@@ -43,7 +43,7 @@ impl Mishaps {
                 }
             }
             // A damaged engine already fails its probe.
-            ExecutorEventKind::Lost { .. } => self.any = true,
+            ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => self.any = true,
             _ => {}
         }
     }

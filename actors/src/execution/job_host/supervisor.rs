@@ -37,7 +37,10 @@ pub(super) enum JobError {
 impl JobError {
     /// Whether a single test can cause this.
     pub(super) fn may_be_of_a_test(&self) -> bool {
-        matches!(self, Self::Killed(_) | Self::Limit(Excess::Memory(_) | Excess::Disk(_)))
+        matches!(
+            self,
+            Self::Killed(_) | Self::Limit(Excess::Memory(_) | Excess::SharedMemory(_) | Excess::Disk(_))
+        )
     }
 }
 

@@ -25,7 +25,7 @@ use super::target::Target;
 use super::transfer::{self, Transfer};
 use super::wire_case::{relocate, relocate_programs};
 use crate::content::inputs::{Packs, SendError, Tree};
-use crate::execution::executor::{ExecutorEvent, ExecutorId, Order};
+use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Order};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
 use crate::net::link::{
@@ -178,6 +178,8 @@ pub struct PeerProxy {
     link: Option<Addr<Link<WorkMessage>>>,
     /// The peer's key, and the exporter value of the connection.
     peer: Option<(Fingerprint, [u8; 32])>,
+    /// The number of job slots in its Hello.
+    slots: usize,
     transfer: Transfer,
     begun: tokio::time::Instant,
     effects: Vec<Effect>,
@@ -195,6 +197,7 @@ impl PeerProxy {
             core,
             link: None,
             peer: None,
+            slots: 0,
             transfer: Transfer::default(),
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
@@ -403,6 +406,7 @@ impl CoreActor for PeerProxy {
                     max_heavy: self.job.max_heavy,
                     orders: context.address().recipient(),
                 });
+                self.perform(Effect::News(ExecutorEventKind::Slots(self.slots)), context);
                 let (executor, sent, after) = (self.executor, self.transfer.packed(), self.begun.elapsed());
                 self.job.owner.do_send(ProxyEvent::Joined { executor, key: self.key(), sent, after });
             }
@@ -454,6 +458,7 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
         let input = match news.what {
             LinkEvent::Up(up) => {
                 self.peer = Some((up.peer, up.exporter));
+                self.slots = up.hello.jobs as usize;
                 if let Some(caveat) = up.hello.confinement.and_then(flotilla_messages::Extent::caveat) {
                     self.job.owner.do_send(ProxyEvent::Caveat { executor: self.executor, caveat });
                 }

@@ -258,6 +258,11 @@ impl Core {
                 }
                 self.release_unconfirmable(effects);
             }
+            ExecutorEventKind::Slots(slots) => {
+                if let Some(entry) = self.executors.get_mut(executor) {
+                    entry.guessed_jobs = slots.max(1);
+                }
+            }
             ExecutorEventKind::Started { lease, name, timeout } => {
                 if let Some(leased) = self.leases.of_mut(executor, lease)
                     && leased.started.is_none()

@@ -47,8 +47,8 @@ pub(super) struct Executor {
     busy_since: Option<Instant>,
     /// Its speed in earlier runs: the number of tests that it finished while one job slot of this machine finished one.
     pub(super) rated: Option<f64>,
-    /// The number of its jobs, as guessed from its first credit.
-    guessed_jobs: usize,
+    /// The number of its jobs, as reported, or guessed from its first credit.
+    pub(super) guessed_jobs: usize,
 }
 
 impl Executor {
@@ -114,8 +114,8 @@ impl Executor {
     }
 
     /// Returns how many tests it runs at a time: the most that were seen running lately and, until enough answers have
-    /// come, at least a guess from its credit. The executor does not report the number of its jobs: credit also covers
-    /// a queue of twice the jobs and more, and its owner may take slots away and give them back.
+    /// come, at least a guess. The number of its jobs is no more than that: its owner and other clients may take slots
+    /// away and give them back.
     pub(super) fn slots(&self) -> usize {
         // Credit grows when tests are short; the number of jobs does not.
         let guessed_jobs = self.guessed_jobs.min((self.credit / 3).max(1));

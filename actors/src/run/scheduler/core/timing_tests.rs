@@ -160,3 +160,16 @@ fn a_copy_that_cannot_run_here_leaves_the_one_that_runs() {
     let effects = at(&mut core, begun, 11_002, ended(BOB, first.0, Outcome::Pass));
     assert_eq!(verdicts(&effects), [(test, true, Place::Peer("peer7".into()), None)]);
 }
+
+/// Regression: a peer with one job slot kept three long tests while others were idle.
+#[test]
+fn tests_beyond_the_reported_slots_of_a_peer_are_taken_over() {
+    let (begun, mut core) = (Instant::now(), Core::default());
+    peer(&mut core, BOB, 9);
+    at(&mut core, begun, 0, found(&[1, 2, 3]));
+    at(&mut core, begun, 0, started(BOB, 1));
+    peer(&mut core, ExecutorId(8), 9);
+    assert_eq!(at(&mut core, begun, 1000, Input::Tick), []);
+    let effects = at(&mut core, begun, 1000, Input::from_executor(BOB, ExecutorEventKind::Slots(1)));
+    assert_eq!(leases(&effects), [(4, 3, 1), (5, 2, 1)]);
+}
