@@ -71,6 +71,13 @@ fn a_job_cannot_keep_the_machine_forever() {
     assert!(ran.all().contains("the job took more than 1 s"), "{}", ran.all());
 }
 
+/// Regression: the job kept all job slots, beyond `max-test-seconds`.
+#[test]
+fn a_test_that_stops_its_job_host_ends_its_job() {
+    let Some(guest) = Guest::of("partial", "") else { return };
+    assert_ends(&guest, "kill -STOP $PPID; sleep 100", "the job host was stopped");
+}
+
 /// Regression: files stayed until the client's next job, or for two weeks.
 #[test]
 fn what_tests_write_is_removed_at_the_end_of_the_job() {

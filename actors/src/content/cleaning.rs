@@ -6,10 +6,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_messages::inputs::Digest;
-
 use super::blobs::BlobStore;
-use super::workspace::{FoundWorkspace, Laying, remove_tree};
+use super::workspace::{FoundWorkspace, remove_tree};
 use crate::kit::DiskSpace;
 
 /// The maximum number of workspaces kept, however small they are.
@@ -58,11 +56,17 @@ impl Retention {
         self.free_until(work, store, |floor| floor);
     }
 
-    /// Frees space for a job: for its `missing` blobs, for the files of its workspace, and for what its tests write, which
-    /// is taken to be as much as must stay free.
-    pub fn make_room(&self, work: &Path, store: &mut BlobStore, laying: &Laying, missing: &[Digest]) {
-        let blobs: u64 = missing.iter().filter_map(|digest| laying.tree().files.get(digest)).sum();
-        let needed = blobs + laying.bytes_left();
+    /// Whether a workspace could grow by this many bytes if all other inputs were removed.
+    pub fn could_hold(&self, work: &Path, store: &BlobStore, bytes: u64) -> bool {
+        let lacking = DiskSpace::of(work, self.free_disk)
+            .map_or(0, |disk| (bytes + disk.floor).saturating_sub(disk.free));
+        let workspaces = || FoundWorkspace::all(work).iter().map(FoundWorkspace::size).sum::<u64>();
+        lacking == 0 || lacking <= store.usage().used + workspaces()
+    }
+
+    /// Frees the bytes that the inputs of all jobs still need, and space for what tests write, which is taken to be as much
+    /// as must stay free.
+    pub fn make_room(&self, work: &Path, store: &mut BlobStore, needed: u64) {
         self.free_until(work, store, |floor| needed + 2 * floor);
     }
 
@@ -108,7 +112,7 @@ mod tests {
     use std::time::SystemTime;
 
     use flotilla_messages::Fingerprint;
-    use flotilla_messages::inputs::{PackPart, Packer, Survey};
+    use flotilla_messages::inputs::{Digest, PackPart, Packer, Survey};
 
     use super::*;
     use crate::content::blobs::Owner;
@@ -129,6 +133,14 @@ mod tests {
         workspace.begin(Survey { bytes: 100, ..Survey::default() }).unwrap();
         File::open(dir.join("lock")).unwrap().set_modified(SystemTime::now() - HOUR * hours.into()).unwrap();
         (dir, workspace)
+    }
+
+    /// Regression: such a tree evicted the inputs of all other clients, and then filled the disk.
+    #[test]
+    fn a_tree_larger_than_the_disk_is_known_not_to_fit() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BlobStore::open(dir.path().join("blobs"), 1 << 20).unwrap();
+        assert_eq!([1, 1 << 62].map(|bytes| ALL.could_hold(dir.path(), &store, bytes)), [true, false]);
     }
 
     #[test]

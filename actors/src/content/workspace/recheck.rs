@@ -1,7 +1,7 @@
 //! Finds files whose content has changed behind an unchanged stamp, as on a failing disk.
 
 use std::ffi::OsStr;
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use rayon::prelude::*;
 
 use super::confined;
 use super::state::{FileTable, KeptFile};
-use crate::content::damage::digest_of;
+use crate::content::damage::{digest_of, is_damage};
 
 /// Reads all files of the state, on all cores. Drops the damaged ones from it, and returns their paths from the root.
 /// Changes nothing on disk, so tests may be running.
@@ -32,9 +32,8 @@ pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf
 
 /// A file with another stamp does not count: a test may have changed it, and every update restores it.
 fn is_damaged(directory: &OwnedFd, name: &[u8], kept: &KeptFile) -> bool {
-    let read =
-        confined::open_file(directory, name).ok().and_then(|file| digest_of(file.take(kept.stamp.size)).ok());
-    read != Some(kept.digest)
+    let read = || -> io::Result<_> { digest_of(confined::open_file(directory, name)?.take(kept.stamp.size)) };
+    read().map_or_else(|error| is_damage(&error), |digest| digest != kept.digest)
         && confined::stat(directory, name)
             .ok()
             .flatten()

@@ -251,7 +251,10 @@ impl WorkSession {
 }
 
 fn broken(error: &StoreError) -> Input {
-    Input::Broken(error.to_string())
+    match error {
+        StoreError::Crowded => Input::Stop(error.to_string()),
+        _ => Input::Broken(error.to_string()),
+    }
 }
 
 impl Timed for WorkSession {

@@ -71,6 +71,12 @@ pub enum StoreError {
         /// The size or the kind that the tree requires.
         expected: String,
     },
+    /// The disk is too small for a workspace that needs this many more bytes.
+    #[error("not enough disk space for {} MiB of inputs (work.min-free-disk)", .0.div_ceil(1 << 20))]
+    TooLarge(u64),
+    /// The store is full while other jobs use it. The client may try again.
+    #[error("the inputs of other runs fill its store (work.store-limit)")]
+    Crowded,
     /// There is no such job.
     #[error("internal error: no job")]
     NoJob,
@@ -207,6 +213,13 @@ struct StoreJob {
     tmp: Option<PathBuf>,
 }
 
+impl StoreJob {
+    /// Returns the bytes that its missing blobs and the rest of its workspace will take.
+    fn bytes_to_come(&self) -> u64 {
+        self.wanted.values().flatten().sum::<u64>() + self.laying.as_ref().map_or(0, Laying::bytes_left)
+    }
+}
+
 impl InputStore {
     /// Creates the actor's state. Nothing is opened before the first use.
     pub fn new(paths: StorePaths) -> Self {
@@ -288,17 +301,25 @@ impl InputStore {
                 none.insert(Workspace::open(work(&self.paths)?.join(&job.name))?.owned_by(self.paths.user))
             }
         };
-        let laying = job.laying.insert(workspace.begin(found)?);
-        self.paths.retention.make_room(&self.paths.work, store, laying, &files);
+        let bytes = job.laying.insert(workspace.begin(found)?).bytes_left();
+        let StorePaths { retention, work, .. } = &self.paths;
+        if !retention.could_hold(work, store, bytes) {
+            return Err(StoreError::TooLarge(bytes));
+        }
+        retention.make_room(work, store, self.jobs.values().map(StoreJob::bytes_to_come).sum());
         Ok(files)
     }
 
     fn put(&mut self, id: LinkId, pack: &Pack) -> Result<usize, StoreError> {
+        let is_shared = self.jobs.len() > 1;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         let unpacked = pack.unpack()?;
         asked_for(&unpacked, &job.wanted)?;
-        store.put(job.owner, pack, &unpacked)?;
+        store.put(job.owner, pack, &unpacked).map_err(|error| match error {
+            BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => StoreError::Crowded,
+            error => error.into(),
+        })?;
         for part in unpacked.parts().filter(PackPart::is_last) {
             job.wanted.remove(&part.digest);
         }

@@ -32,15 +32,14 @@ pub(super) enum JobError {
     Limit(#[from] Excess),
     #[error("the job host was killed ({0})")]
     Killed(ExitStatus),
+    #[error("the job host was stopped by a signal")]
+    Stopped,
 }
 
 impl JobError {
     /// Whether a single test can cause this.
     pub(super) fn may_be_of_a_test(&self) -> bool {
-        matches!(
-            self,
-            Self::Killed(_) | Self::Limit(Excess::Memory(_) | Excess::SharedMemory(_) | Excess::Disk(_))
-        )
+        !matches!(self, Self::Setup(_) | Self::Limit(Excess::Time(_)))
     }
 }
 
@@ -91,6 +90,11 @@ fn watch(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
             Some(status) if status.code().is_some() => return Ok(()),
             Some(status) => return Err(JobError::Killed(status)),
             None => {}
+        }
+        // Without a PID namespace a test can do that, and would keep the job slots beyond every deadline.
+        let stopped = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
+        if matches!(waitid(WaitId::Pid(Pid::from_child(&host)), stopped), Ok(Some(_))) {
+            return Err(JobError::Stopped);
         }
         check(
             (setup.confinement.extent == Extent::Full).then(|| format!("/proc/{}/root", host.id()).into()),

@@ -67,7 +67,7 @@ pub enum Input {
     Time,
     /// The client may no longer be served, for this reason.
     Refuse(String),
-    /// This daemon ends, for this reason. The client may come back to the next one.
+    /// This daemon ends, or has no room at present, for this reason. The client may come back.
     Stop(String),
     /// The link has ended, for this reason.
     LinkEnded(String),
