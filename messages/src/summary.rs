@@ -52,6 +52,8 @@ pub struct Counts {
     pub passed_unexpectedly: u64,
     /// Those of `unexpected` to which a rule may apply that the runner does not understand.
     pub doubtful: u64,
+    /// Tests without a verdict that no executor could finish. Counted at the end of the run.
+    pub infra_errors: u64,
 }
 
 impl Counts {
@@ -170,6 +172,7 @@ impl Summary {
             Some(StopReason::Interrupted) => 3,
             Some(StopReason::Terminated) => 4,
             Some(StopReason::Broken | StopReason::Infrastructure) => 5,
+            _ if self.counts.infra_errors > 0 => 5,
             _ if self.counts.unexpected > 0 => 1,
             _ if self.flaky_fails && self.counts.flaky > 0 => 1,
             Some(StopReason::TotalTimeout) if self.timeout_fails && self.is_partial() => 1,

@@ -110,7 +110,9 @@ impl Ending {
         let tests =
             if end.not_run.len() == 1 { "1 test has" } else { &format!("{} tests have", end.not_run.len()) };
         let mut lines = vec![format!("{tests} no verdict ({reason}):")];
-        lines.extend(end.not_run.iter().take(NAMED).map(|&id| match early_end::infra_error(end, id) {
+        let others = end.not_run.iter().copied().filter(|&id| early_end::infra_error(end, id).is_none());
+        let tests = end.infra_errors.iter().map(|error| error.test).chain(others);
+        lines.extend(tests.take(NAMED).map(|id| match early_end::infra_error(end, id) {
             Some(error) => format!("  {}: {error}", self.cases.name(id)),
             None => format!("  {}", self.cases.name(id)),
         }));

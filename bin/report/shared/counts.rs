@@ -66,6 +66,15 @@ mod tests {
         }
     }
 
+    /// Regression: the total timeout hid it, and in a V8 tree the run was green.
+    #[test]
+    fn an_infrastructure_error_counts_whatever_ends_the_run() {
+        let mut summary = Summary { not_run: 3, stopped: Some(StopReason::TotalTimeout), ..green() };
+        summary.counts.infra_errors = 1;
+        assert!(line(&summary).contains("1 infrastructure error, 2 not run (total timeout"));
+        assert_eq!(summary.exit_code(), 5);
+    }
+
     #[test]
     fn the_summary_has_every_count_that_is_not_zero() {
         let mut summary = green();

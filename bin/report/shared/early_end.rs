@@ -41,14 +41,18 @@ pub fn explained(end: &RunEnd) -> Option<String> {
 /// end early.
 pub fn not_run(summary: &Summary) -> Option<String> {
     let reason = reason(summary)?;
-    Some(match (summary.not_run, summary.listing_complete) {
-        (count, _) if summary.stopped == Some(StopReason::Infrastructure) => {
-            format!("{count} {reason}{}", if count == 1 { "" } else { "s" })
-        }
+    let errors = summary.counts.infra_errors;
+    let others = match (summary.not_run.saturating_sub(errors), summary.listing_complete) {
         (0, true) => reason,
         (0, false) => format!("not all tests were listed ({reason})"),
         (count, true) => format!("{count} not run ({reason})"),
         (count, false) => format!("{count} or more not run ({reason})"),
+    };
+    let counted = format!("{errors} infrastructure error{}", if errors == 1 { "" } else { "s" });
+    Some(match summary.stopped {
+        Some(StopReason::Infrastructure) => counted,
+        _ if errors > 0 => format!("{counted}, {others}"),
+        _ => others,
     })
 }
 

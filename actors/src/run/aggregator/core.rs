@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use flotilla_messages::{
-    Asked, Captured, CaseId, Event, EventKind, InfraError, RunEnd, RunStatus, StopReason, Summary, TestReport,
+    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, RunEnd, RunStatus, StopReason, Summary,
+    TestReport,
 };
 
 use super::message::{AggregatorMsg, Attempt};
@@ -91,7 +92,8 @@ impl Core {
             AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
             AggregatorMsg::Over { not_run, all_found } => {
                 self.done = true;
-                let counts = self.progress.stats().counts;
+                let counts =
+                    Counts { infra_errors: self.infra_errors.len() as u64, ..self.progress.stats().counts };
                 let is_whole = self.stopped.is_none() && counts.finished() > 0;
                 let summary = Summary {
                     counts,

@@ -294,6 +294,7 @@ impl Handler<ProxyEvent> for Peers {
         | ProxyEvent::Caveat { executor, .. }
         | ProxyEvent::Notice { executor, .. }
         | ProxyEvent::Worked { executor }
+        | ProxyEvent::JobDied { executor }
         | ProxyEvent::Waits { executor, .. }
         | ProxyEvent::Service { executor, .. }
         | ProxyEvent::Over { executor, .. }
@@ -315,9 +316,11 @@ impl Handler<ProxyEvent> for Peers {
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
             }
             ProxyEvent::Notice { text, .. } => {
+                self.handle(Input::Answers(peer), context);
                 let Some(name) = self.core.name(peer) else { return };
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name} {text}")));
             }
+            ProxyEvent::JobDied { .. } => self.handle(Input::JobDied(peer), context),
             ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
             ProxyEvent::Joined { key, sent, after, .. } => {

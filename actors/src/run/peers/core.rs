@@ -9,6 +9,7 @@
 //! A peer that was given up is dialled again only if this host's daemon reports that it can be used since then, or has
 //! moved. One that the scheduler dismissed is never dialled again.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::amount::bytes;
@@ -29,6 +30,8 @@ pub(super) const MOST_DIALS_ALONE: u32 = 4;
 /// If nothing else runs tests, a peer is given up once it has joined and left this often in a row without a result.
 /// That is more than it takes to find a test that kills it.
 pub(super) const MOST_FRUITLESS_JOINS: u32 = 16;
+/// A job that dies may have shown which test kills it. So this many in a row count as results, and make no pause longer.
+pub(super) const MOST_DEAD_JOBS: u32 = 200;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
@@ -50,6 +53,10 @@ pub(super) enum Input {
     },
     /// This peer has sent its first result since it joined.
     Worked(usize),
+    /// The job on this peer has died.
+    JobDied(usize),
+    /// This peer has sent news of itself, such as that it drains.
+    Answers(usize),
     /// The peer works for other clients first.
     Waits {
         /// The peer's number.
@@ -160,6 +167,8 @@ struct RunPeer {
     dials: u32,
     /// How often the peer has joined since its last result.
     fruitless_joins: u32,
+    /// How many of its jobs have died since then.
+    dead_jobs: u32,
 }
 
 /// How a proxy ended.
@@ -183,6 +192,8 @@ pub(super) struct Core {
     here: usize,
     /// Since when none is, if any ever was.
     deserted: Option<Instant>,
+    /// Connected peers that are busy or drain. The run waits for them, and so keeps dialling the others.
+    answering: BTreeSet<usize>,
     /// Why peers are not used, one reason per peer.
     reasons: Vec<String>,
     none_left: bool,
@@ -199,6 +210,7 @@ impl Core {
             wait,
             here: 0,
             deserted: None,
+            answering: BTreeSet::new(),
             reasons: Vec::new(),
             none_left: false,
             over: false,
@@ -228,11 +240,18 @@ impl Core {
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
-                    peer.fruitless_joins = 0;
+                    (peer.fruitless_joins, peer.dead_jobs) = (0, 0);
                 }
             }
+            Input::JobDied(peer) => {
+                if let Some(peer) = self.peers.get_mut(peer).filter(|peer| peer.dead_jobs < MOST_DEAD_JOBS) {
+                    (peer.fruitless_joins, peer.dials, peer.dead_jobs) = (0, 0, peer.dead_jobs + 1);
+                }
+            }
+            Input::Answers(peer) => drop(self.answering.insert(peer)),
             // Tells the user why most tests run on this machine.
             Input::Waits { peer, ahead } => {
+                self.answering.insert(peer);
                 if let Some(peer) = self.peers.get(peer) {
                     let text =
                         format!("{} is busy with other clients: {ahead} ahead of this run", peer.target.name);
@@ -250,7 +269,7 @@ impl Core {
                         None => self.dismissed(peer),
                     }
                     self.look_whether_any_is_left(effects);
-                    if had_any && self.here == 0 && self.alone && !self.none_left {
+                    if had_any && self.has_nobody() && !self.none_left {
                         let seconds = self.wait.as_secs();
                         effects.push(Effect::Notice(format!(
                             "no peer is left: waiting up to {seconds} s (--infra-wait)"
@@ -283,6 +302,11 @@ impl Core {
         self.peers.get(peer)?.target.key
     }
 
+    /// Whether no machine runs tests, and none is connected that will.
+    fn has_nobody(&self) -> bool {
+        self.alone && self.here == 0 && self.answering.is_empty()
+    }
+
     fn add(&mut self, target: Target, effects: &mut Vec<Effect>) {
         let state = PeerState::Pausing;
         self.peers.push(RunPeer {
@@ -293,6 +317,7 @@ impl Core {
             left: None,
             dials: 0,
             fruitless_joins: 0,
+            dead_jobs: 0,
         });
         self.dial(self.peers.len() - 1, effects);
     }
@@ -343,6 +368,7 @@ impl Core {
     /// Handles the end of a proxy. Returns true if the peer was in a state that has a proxy.
     fn left(&mut self, now: Instant, number: usize, key: Option<Fingerprint>) -> bool {
         let Some(peer) = self.peers.get_mut(number) else { return false };
+        self.answering.remove(&number);
         // Another key at that address is another peer.
         peer.target.key = key.or(peer.target.key);
         if let PeerState::Here(_) = peer.state {
@@ -362,8 +388,9 @@ impl Core {
     fn proxy_ended(&mut self, now: Instant, number: usize, end: ProxyEnd, effects: &mut Vec<Effect>) {
         let ProxyEnd { reason, joined, again, answered } = end;
         let since = |then| now.saturating_duration_since(then);
+        let has_nobody = self.has_nobody();
         let time_left =
-            self.deserted.filter(|_| self.alone).map(|then| self.wait.saturating_sub(since(then)));
+            self.deserted.filter(|_| has_nobody).map(|then| self.wait.saturating_sub(since(then)));
         let Some(peer) = self.peers.get_mut(number) else { return };
         let (name, key) = (peer.target.name.clone(), peer.target.key);
         if let (true, Some(key)) = (again, key) {
@@ -377,8 +404,7 @@ impl Core {
         // A peer that never answered is most likely switched off. One that answered may return, and one that has moved
         // was dialled at the wrong address.
         let seen = peer.known || answered || peer.moved || (key.is_some() && peer.dials > 1);
-        let is_absent =
-            self.here == 0 && time_left.map_or(peer.dials > MOST_DIALS_ALONE, |left| left.is_zero());
+        let is_absent = has_nobody && time_left.map_or(peer.dials > MOST_DIALS_ALONE, |left| left.is_zero());
         let enough = self.alone && (is_absent || peer.fruitless_joins >= MOST_FRUITLESS_JOINS);
         if again && seen && !enough {
             peer.state = PeerState::Pausing;

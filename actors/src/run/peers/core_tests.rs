@@ -162,6 +162,33 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
     assert_eq!(world.now - left, WAIT);
 }
 
+/// Regression: the run waited for a draining peer, but no longer dialled the one that had come back.
+#[test]
+fn no_peer_is_given_up_while_the_run_waits_for_another() {
+    let mut world = World::new(true, Some(KEY));
+    world.handle(Input::Usable(target("eve", 4, Some(key(8)))));
+    world.handle(Input::Answers(1));
+    world.join();
+    assert_eq!(notices(&world.over(Some(KEY), true, true)), [""; 0]);
+    world.now += 2 * WAIT;
+    world.handle(Input::PauseOver(0));
+    assert_eq!(pauses(&world.over(None, false, true)).len(), 1);
+}
+
+/// Regression: eight tests that killed their jobs ended a run before any other test had run.
+#[test]
+fn a_peer_whose_jobs_die_is_dialled_again_soon_but_not_for_ever() {
+    let mut world = World::new(true, Some(KEY));
+    let next_pause = |_| {
+        world.handle(Input::PauseOver(0));
+        world.join();
+        world.handle(Input::JobDied(0));
+        pauses(&world.over(Some(KEY), true, true)).pop()
+    };
+    let all: Vec<u64> = (0..1000).map_while(next_pause).collect();
+    assert!(all.len() < 1000 && all.starts_with(&[500; MOST_DEAD_JOBS as usize]));
+}
+
 #[test]
 fn without_peers_and_local_jobs_a_run_says_so() {
     for alone in [false, true] {

@@ -25,7 +25,7 @@ use super::target::Target;
 use super::transfer::{self, Transfer};
 use super::wire_case::{relocate, relocate_programs};
 use crate::content::inputs::{Packs, SendError, Tree};
-use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Order};
+use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Order};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
 use crate::net::link::{
@@ -129,6 +129,11 @@ pub enum ProxyEvent {
     },
     /// The peer has sent its first result since it joined.
     Worked {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+    },
+    /// The peer's job host has died. `Over` follows.
+    JobDied {
         /// The executor number of the proxy.
         executor: ExecutorId,
     },
@@ -421,6 +426,9 @@ impl CoreActor for PeerProxy {
                 self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
             }
             Effect::News(what) => {
+                if matches!(what, ExecutorEventKind::Died { death: Death::JobHost, .. }) {
+                    self.job.owner.do_send(ProxyEvent::JobDied { executor: self.executor });
+                }
                 self.job.news.do_send(ExecutorEvent { executor: self.executor, kind: what });
             }
             Effect::Over { reason, joined, again } => {

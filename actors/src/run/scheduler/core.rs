@@ -177,7 +177,10 @@ impl Core {
 
     /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may wait, or the run is being stopped.
     pub fn wants_ticks(&self) -> bool {
-        !self.over && (self.executors.len() > 1 || self.refusals.waiting() > 0 || self.ending.has_begun())
+        !self.over
+            && (self.executors.len() > 1
+                || self.refusals.waiting() + self.reruns.waiting() > 0
+                || self.ending.has_begun())
     }
 
     /// Whether no more tests need to be found: the run stops, or is over.

@@ -150,3 +150,20 @@ fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
     assert_eq!(errors(&room.effects), [(1, "no peer can run it: ada: no memory; bob: no memory".into())]);
     assert!(room.core.over);
 }
+
+/// Regression: a flaky test failed, because another test had killed the job of its rerun twice.
+#[test]
+fn the_rerun_of_a_suspect_runs_alone() {
+    let mut room = Room::new(&[1, 2]);
+    room.core = room.core.with_reruns(Reruns { count: Some(1), most_tests: 9 });
+    let bob = room.join("bob", 8);
+    room.handle(ended(bob, 1, Outcome::Fail));
+    room.lose(bob, None);
+    room.make_suspects();
+    let bob = room.join("bob", 8);
+    for _ in 0..2 {
+        assert_eq!(room.tests(bob).len(), 1);
+        room.pass(bob);
+    }
+    assert!(room.core.over && verdicts(&room.effects).iter().all(|verdict| verdict.1));
+}

@@ -74,7 +74,7 @@ impl Core {
                 // test's.
             } else if self.confirmations.has(index) {
                 self.release(index, effects);
-            } else if self.reruns.has(index) && self.strikes.is_suspect(index) {
+            } else if self.reruns.has(index) && death.is_some() && self.strikes.exhausted(index).is_some() {
                 self.end_reruns_of(index, effects);
             } else if self.reruns.has(index) {
                 moved += 1;
@@ -88,7 +88,8 @@ impl Core {
             }
         }
         self.release_unconfirmable(effects);
-        if self.executors.is_empty() {
+        if self.executors.is_empty() && !self.reruns.is_empty() {
+            effects.push(Effect::notice(format!("no more reruns: {reason}")));
             self.end_reruns(effects);
         }
         if let Place::Peer(peer) = &gone.place

@@ -92,7 +92,7 @@ impl Core {
 
     /// Leases the longest test that runs again to this executor. Returns whether there was one for it.
     pub(super) fn run_again(&mut self, now: Instant, id: ExecutorId) -> bool {
-        let next = self.reruns.longest(|index| self.may_run_again(id, index));
+        let next = self.reruns.longest(|index| self.may_run_again(now, id, index));
         let Some(index) = next else { return false };
         let lease = self.lease(now, id, index);
         self.reruns.leased(index, lease);
@@ -100,13 +100,16 @@ impl Core {
         true
     }
 
-    fn may_run_again(&self, id: ExecutorId, index: Index) -> bool {
+    fn may_run_again(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
         if !self.is_allowed(id, index) {
             return false;
         }
         let Some(executor) = self.executors.get(id) else { return false };
         if self.executors.has_local() {
             return executor.is_local();
+        }
+        if self.strikes.is_suspect(index) && self.strikes.exhausted(index).is_none() {
+            return self.may_risk(now, id, index);
         }
         let last = self.reruns.last_attempt(index);
         let same = |place: &Place| last.is_some_and(|last| last.place == *place);
