@@ -174,7 +174,7 @@ fn ctrl_c_restores_the_terminal_and_so_does_the_reaper_of_a_killed_runner() {
         let shell = "trap : INT; \"$@\"; echo \"code $?\"; until [ -e \"$FIXTURE/go\" ]; do sleep 0.01; done";
         let mut child = terminal.start(&[], shell, &tree.command(&["--no-network"]));
         terminal.until("the test runs", |_| begun(&tree) == 1);
-        assert!(!terminal.is_untouched());
+        terminal.until("typed keys are hidden", |terminal| !terminal.is_untouched());
         if killed {
             let runner = processes(&tree, &[RUNNER, "--root"]).into_iter().max().unwrap();
             kill_process(Pid::from_raw(runner.cast_signed()).unwrap(), Signal::KILL).unwrap();

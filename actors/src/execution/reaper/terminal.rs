@@ -124,8 +124,15 @@ impl ModeChange {
         if self.off.is_empty() {
             return;
         }
-        // The terminal may be gone.
-        let _ = terminal.write_all(b"\x1b[J");
+        // The write does not wait, so it fails while the shell prints "Killed". The terminal may also be gone.
+        for _ in 0..100 {
+            match terminal.write_all(b"\x1b[J") {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    std::thread::sleep(std::time::Duration::from_millis(5));
+                }
+                _ => break,
+            }
+        }
         if tcgetattr(&terminal).is_ok_and(|modes| modes.local_modes == self.left) {
             let _ = switch_on(terminal, self.off);
         }
