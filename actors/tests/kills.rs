@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -43,13 +43,12 @@ impl Run {
         Self { dir, child }
     }
 
-    /// Writes an executable script for use in commands.
-    fn script(dir: &Path, name: &str, text: &str) -> PathBuf {
-        use std::os::unix::fs::PermissionsExt;
+    /// Writes a script, and returns its command. It is not executed directly, which fails while a child that another
+    /// test has just forked still has it open.
+    fn script(dir: &Path, name: &str, text: &str) -> String {
         let path = dir.join(name);
-        fs::write(&path, format!("#!/bin/sh\n{text}\n")).unwrap();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-        path
+        fs::write(&path, text).unwrap();
+        format!("/bin/sh {}", path.display())
     }
 
     fn pid(&self) -> Pid {
@@ -127,7 +126,7 @@ fn stubborn() -> (tempfile::TempDir, String) {
         ("daemon", "(setsid sh -c ': > '$1'/begun3; sleep 600; :' >/dev/null 2>&1 &) ; sleep 600"),
         ("deaf", "trap '' INT TERM HUP; : > $1/begun4; while :; do sleep 1; done"),
     ];
-    let line = |(name, text)| format!("{} $DIR\n", Run::script(dir.path(), name, text).display());
+    let line = |(name, text)| format!("{} $DIR\n", Run::script(dir.path(), name, text));
     let commands = scripts.map(line).concat();
     (dir, commands)
 }
@@ -167,7 +166,7 @@ fn signals_to_the_whole_group_do_not_disarm_the_reaper() {
 fn killing_a_runner_at_any_moment_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let script = Run::script(dir.path(), "brief", &format!("{LEAVES} exec sleep 600' &); {AWAITS}"));
-    let commands = format!("{} $DIR\n", script.display()).repeat(400);
+    let commands = format!("{script} $DIR\n").repeat(400);
     for round in 1..=8 {
         let mut run = Run::start(&commands, 3);
         run.await_begun(round * 3);
@@ -182,7 +181,7 @@ fn a_run_that_ends_by_itself_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let text = format!("{LEAVES} setsid sleep 600 & sleep 600' &); {AWAITS}");
     let script = Run::script(dir.path(), "brief", &text);
-    let mut run = Run::start(&format!("{} $DIR\n", script.display()).repeat(50), 2);
+    let mut run = Run::start(&format!("{script} $DIR\n").repeat(50), 2);
     assert_eq!(run.child.wait().unwrap().code(), Some(0));
     // Nothing is left even right after the exit.
     assert_eq!(run.processes(), []);
@@ -195,7 +194,7 @@ fn processes_without_an_environment_are_killed_too_when_the_runner_exits() {
     let scrubbed = "env -i sh -c 'echo $$ > '$1'/pid; : > '$1'/begun'$$'; exec sleep 600'";
     let text = format!("(setsid {scrubbed} &); {AWAITS}");
     let script = Run::script(dir.path(), "scrubs", &text);
-    let mut run = Run::start(&format!("{} $DIR\n/bin/sleep 0.5\n", script.display()), 1);
+    let mut run = Run::start(&format!("{script} $DIR\n/bin/sleep 0.5\n"), 1);
     assert_eq!(run.child.wait().unwrap().code(), Some(0));
     let pid = fs::read_to_string(run.dir.path().join("pid")).unwrap();
     assert!(!Path::new("/proc").join(pid.trim()).exists());
@@ -220,11 +219,12 @@ fn a_second_interrupt_kills_at_once() {
         let mut run = Run::start(&commands, 4);
         run.await_begun(4);
         let begun = Instant::now();
-        // Two signals of the same kind may be merged, so they are repeated until the run ends.
+        // Two signals of the same kind may be merged, so they are repeated until the run ends: as a held key repeats,
+        // since a process that gets them faster than it handles them does nothing else.
         while run.child.try_wait().unwrap().is_none() {
             kill_process(run.pid(), Signal::INT).ok();
-            assert!(begun.elapsed() < PATIENCE);
-            std::thread::yield_now();
+            assert!(begun.elapsed() < PATIENCE, "still there: {:#?}", run.processes());
+            std::thread::park_timeout(Duration::from_millis(30));
         }
         let took = begun.elapsed();
         assert_eq!(run.child.wait().unwrap().code(), Some(3));
@@ -253,7 +253,7 @@ fn a_panic_leaves_the_terminal_as_it_was() {
     let changed = "until stty -a -F \"$TTY\" | grep -q -e -icanon; do sleep 0.01; done";
     let changed = Run::script(dir.path(), "changed", changed);
     let commands = dir.path().join("commands");
-    fs::write(&commands, format!("{}\nsleep 1000\n", changed.display())).unwrap();
+    fs::write(&commands, format!("{changed}\nsleep 1000\n")).unwrap();
     let program = env!("CARGO_BIN_EXE_run-commands");
     let shell = format!(
         "stty sane; before=$(stty -g); export TTY=$(tty); {program} --jobs 2 --panic {}; echo code $?; \
