@@ -67,6 +67,9 @@ impl Used {
         while local.overview().await.unwrap().load.waiting > 0 {
             assert!(polls.next().await, "the job does not end");
         }
+        while fs::read_dir(self.path("work/tmp")).unwrap().next().is_some() {
+            assert!(polls.next().await, "a temporary directory is left");
+        }
         (run.judgement.outcome, wanted)
     }
 

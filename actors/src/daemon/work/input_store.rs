@@ -367,7 +367,10 @@ impl InputStore {
         make_directory(&tmp)?;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
-        job.tmp = Some(tmp.clone());
+        // That of an attempt which found damaged blobs.
+        if let Some(earlier) = job.tmp.replace(tmp.clone()) {
+            remove(&earlier);
+        }
         let (Some(workspace), Some(laying)) = (&mut job.workspace, job.laying.take()) else {
             return Err(StoreError::NoJob);
         };
