@@ -1,6 +1,7 @@
 //! The job host at work: passes orders to the pool, and the pool's events to the owner.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::os::fd::AsFd;
@@ -15,9 +16,11 @@ use tokio::sync::Notify;
 
 use super::protocol::{HostEvent, HostOrder, HostSetup, PIPE, read_frame};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
+use crate::execution::limits::Excess;
 use crate::execution::orphans::Orphans;
 use crate::execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
 use crate::execution::process::{Launcher, OutputViewer, PrintedTo};
+use crate::kit::DiskSpace;
 
 /// How long an event may wait for others. Waking the owner for each one would slow short tests down.
 const BATCH_TIME: Duration = Duration::from_millis(10);
@@ -35,6 +38,7 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
     });
     let outbox = Arc::new(Outbox { state, jobs: setup.jobs.get(), unsent: Notify::new() });
     let for_trials = Arc::clone(&outbox);
+    let disk = setup.confinement.write.first().cloned().zip(setup.limits.map(|limits| limits.free_disk));
     let pool_setup = Setup {
         // Without it, processes that leave their test's group live until the job ends.
         orphans: Orphans::adopt(&setup.run).ok(),
@@ -57,12 +61,29 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
             ExecutorId(0),
             setup.jobs,
             pool_setup,
-            Arc::new(move |event| for_pool.report(event)),
+            Arc::new(move |mut event| {
+                if let (ExecutorEventKind::Finished { ending, .. }, Some((dir, keep_free))) =
+                    (&mut event.kind, &disk)
+                {
+                    blame_full_disk(ending, dir, *keep_free);
+                }
+                for_pool.report(event);
+            }),
         )?;
         actix_rt::task::spawn_blocking(move || follow_orders(orders, &pool, &outbox))
             .await
             .map_err(io::Error::other)
     })
+}
+
+/// Takes back an unexpected outcome if the disk is full. The supervisor ends such a job too, but not at once.
+fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
+    if result.as_expected() == Some(false)
+        && let Some(disk) = DiskSpace::of(dir, keep_free)
+        && disk.free < disk.floor.max(1)
+    {
+        *result = LeaseResult::Unable { reason: Excess::FreeDisk(disk.floor.max(1)).to_string() };
+    }
 }
 
 /// Carries out orders until there are no more. Blocks.
