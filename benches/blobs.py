@@ -2,17 +2,20 @@
 """What it gains that peers get large files from one another: 8 peers lack an engine of 40 MB, and the client is behind a
 slow link.
 
-usage: benches/blobs.py [--peers 8] [--megabytes 40] [--rate 100mbit] [--runs 3] [--bin DIR]
+usage: benches/blobs.py [--peers 8] [--megabytes 40] [--rate 100mbit] [--runs 3] [--bin DIR] [--frozen]
 
 The client is in a network namespace behind a link of that rate, both ways; the peers are on the other side of it and
 reach one another at full speed. With exchange all peers trust one another, so each may fetch the engine from one that has
 it; without, they trust the client alone, so all get it from the client. The engine is random bytes behind a small
 program: no compression makes it smaller. Measured is the time from the start of the command until the first, and until
 the last peer joins. Needs root, ip, tc, cc, and: cargo build --release --bins
+
+--frozen compares with runs in which one peer is stopped: while it gets the engine from the client, or when it has it.
 """
 
 import argparse
 import contextlib
+import glob
 import json
 import os
 import re
@@ -21,6 +24,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 
 import network
@@ -64,8 +68,20 @@ class Exchange(network.Bench):
                     sys.exit("the peers do not find one another:\n" + self.peerd(home, "status"))
                 time.sleep(0.1)
 
-    def times(self, root, inside, log):
+    def freeze_receiver(self):
+        """Stops the first peer that has stored a part of the engine."""
+        while self.peers:
+            for home, _, pid in self.peers:
+                with contextlib.suppress(OSError):
+                    if any(os.path.getsize(path) > 500_000 for path in glob.glob(f"{home}/blobs/*/*")):
+                        return os.kill(pid, signal.SIGSTOP)
+            time.sleep(0.005)
+
+    def times(self, root, inside, log, frozen):
         """Seconds until each peer took part, sorted."""
+        expected = len(self.peers) - (frozen == "receiver")
+        if frozen == "receiver":
+            threading.Thread(target=self.freeze_receiver, daemon=True).start()
         env = {name: value for name, value in os.environ.items() if not name.startswith("FLOTILLA_")}
         command = [*inside, *self.over_peers(root, "--variants=default")]
         began = time.monotonic()
@@ -76,14 +92,18 @@ class Exchange(network.Bench):
             text.append(line)
             for found in JOINED.findall(line):
                 seen.append(time.monotonic() - began)
+                if frozen == "holder" and len(seen) == 1:
+                    os.kill(next(pid for _, address, pid in self.peers if address in line), signal.SIGSTOP)
                 if log:
                     print(f"  {seen[-1]:6.2f} s {found.strip()}", file=sys.stderr)
-            if len(seen) == len(self.peers):
+            if len(seen) == expected:
                 break
         process.send_signal(signal.SIGINT)
         process.stdout.read()
         process.wait()
-        if len(seen) < len(self.peers):
+        for _, _, pid in self.peers:
+            os.kill(pid, signal.SIGCONT)
+        if len(seen) < expected:
             sys.exit(f"only {len(seen)} of {len(self.peers)} peers took part:\n" + "".join(text)[-3000:])
         return seen
 
@@ -96,13 +116,15 @@ def main():
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--bin", default=os.path.join(network.HERE, "..", "target", "release"))
     parser.add_argument("--log", action="store_true", help="what each peer was sent, on standard error")
+    parser.add_argument("--frozen", action="store_true")
     args = parser.parse_args()
     print(f"{os.cpu_count()} processors, load {os.getloadavg()[0]:.1f}; {args.peers} peers lack an engine of "
           f"{args.megabytes} MB, client behind {args.rate}; medians of {args.runs}")
     print("| exchange | first peer joins | last peer joins | all runs |\n|---|---|---|---|")
     last = {}
+    others = [(True, "receiver"), (True, "holder")] if args.frozen else [(False, None)]
     with sync.link(args.rate) as (inside, _):
-        for friends in (True, False):
+        for friends, frozen in [(True, None), *others]:
             firsts, lasts = [], []
             for _ in range(args.runs):
                 with tempfile.TemporaryDirectory() as dir, contextlib.ExitStack() as stack:
@@ -113,14 +135,16 @@ def main():
                     with open(os.path.join(root, "out", "d8"), "ab") as engine:
                         engine.write(os.urandom(args.megabytes * 1_000_000))
                     bench.start(args.peers, friends)
-                    seen = bench.times(root, inside, args.log)
+                    seen = bench.times(root, inside, args.log, frozen)
                     firsts.append(seen[0])
                     lasts.append(seen[-1])
             last[friends] = statistics.median(lasts)
             shown = " ".join(f"{seconds:.1f}" for seconds in lasts)
-            print(f"| {'yes' if friends else 'no'} | {statistics.median(firsts):.1f} s | {last[friends]:.1f} s "
+            what = f"frozen {frozen}" if frozen else "yes" if friends else "no"
+            print(f"| {what} | {statistics.median(firsts):.1f} s | {last[friends]:.1f} s "
                   f"| {shown} |", flush=True)
-    print(f"without / with: {last[False] / last[True]:.2f}")
+    if not args.frozen:
+        print(f"without / with: {last[False] / last[True]:.2f}")
 
 
 if __name__ == "__main__":

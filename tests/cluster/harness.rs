@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use flotilla_actors::daemon::registry::{GetPeers, PeerSnapshot};
-use flotilla_actors::daemon::work::WorkSettings;
+use flotilla_actors::daemon::work::{Patience, WorkSettings};
 use flotilla_actors::daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_actors::net::discovery::{Interfaces, Network};
 use flotilla_actors::net::link::Timing;
@@ -268,6 +268,8 @@ pub fn settings(network: Network, route: Route) -> Settings {
             job_host: vec![env!("CARGO_BIN_EXE_peerd").into(), "--job-host".into()],
             // As well as this machine can.
             confine: Extent::Off,
+            // All peers share a thread.
+            patience: Patience { piece: 10 * second, ..Patience::default() },
             ..WorkSettings::default()
         },
         ..Settings::default()

@@ -298,9 +298,9 @@ impl CoreActor for WorkSession {
             Effect::Survey => self.survey(context),
             Effect::Store(pack) => self.arriving = Some(pack),
             Effect::Fetch { blobs, holder, ticket } => {
-                let request =
-                    FetchRequest { job: self.client.id, client: self.client.key, blobs, holder, ticket };
-                let SessionDeps { inputs, dialler, .. } = &self.deps;
+                let SessionDeps { inputs, dialler, settings, .. } = &self.deps;
+                let (job, client, patience) = (self.client.id, self.client.key, settings.patience.piece);
+                let request = FetchRequest { job, client, blobs, holder, ticket, patience };
                 let ended = context.address().recipient();
                 self.fetchers.push(Fetcher::start(request, dialler, inputs.clone(), ended));
             }

@@ -32,12 +32,12 @@ use crate::net::link::{
     Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, Settings, Tls, WaitForCapacity,
 };
 
-/// The maximum time to receive the next piece; on the serving end, the maximum time until there is room to send it.
+/// The maximum time until there is room to send the next piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum duration of a whole fetch, even if it keeps making progress.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
-/// The interval at which these limits are checked.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The interval at which the limits of a fetch are checked.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A piece is passed to the link only when at most this number of bytes wait to be sent.
 const MOST_UNSENT: usize = 2 << 20;
 /// The maximum number of peers served at a time.
@@ -77,7 +77,9 @@ pub struct Fetcher {
     link: Option<Addr<Link<WorkMessage>>>,
     failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
     begun: Instant,
-    last_piece: Instant,
+    /// Since when the next piece is awaited; `None` while one is being stored.
+    awaited: Option<Instant>,
+    patience: Duration,
     is_over: bool,
 }
 
@@ -93,6 +95,8 @@ pub struct FetchRequest {
     pub holder: Fingerprint,
     /// The client's permission.
     pub ticket: Ticket,
+    /// How long to wait for each piece.
+    pub patience: Duration,
 }
 
 /// Stops a fetch when its blobs are no longer needed.
@@ -109,7 +113,7 @@ impl Fetcher {
         inputs: Addr<InputStore>,
         ended: Recipient<FetchEnded>,
     ) -> Addr<Self> {
-        let FetchRequest { job, client, blobs, holder, ticket } = request;
+        let FetchRequest { job, client, blobs, holder, ticket, patience } = request;
         let Dialler { tls, settings, registry, own, failures } = dialler.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
@@ -134,7 +138,8 @@ impl Fetcher {
                 link: None,
                 failures,
                 begun: now,
-                last_piece: now,
+                awaited: Some(now),
+                patience,
                 is_over: false,
             }
         })
@@ -167,12 +172,13 @@ impl Fetcher {
     }
 
     fn put(&mut self, pack: Pack) -> ResponseActFuture<Self, ()> {
+        self.awaited = None;
         let put = self.inputs.send(PutFetched { job: self.job, pack, only: self.wanted.clone() });
         Box::pin(wrap_future::<_, Self>(put).map(|put, this, context| match put {
             _ if this.is_over => {}
             Ok(Ok(Fetched { left, whole })) => {
                 this.left = left;
-                this.last_piece = Instant::now();
+                this.awaited = Some(Instant::now());
                 this.wanted.retain(|digest| !whole.contains(digest));
                 if this.wanted.is_empty() {
                     this.end("done", context);
@@ -189,7 +195,8 @@ impl Actor for Fetcher {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(CHECK_EVERY, |this, context| {
-            if this.last_piece.elapsed() > PIECE_TIMEOUT || this.begun.elapsed() > FETCH_TIMEOUT {
+            let is_late = this.awaited.is_some_and(|since| since.elapsed() > this.patience);
+            if is_late || this.begun.elapsed() > FETCH_TIMEOUT {
                 this.end("timed out", context);
             }
         });

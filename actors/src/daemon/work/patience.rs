@@ -11,6 +11,8 @@ pub struct Patience {
     pub packet: Duration,
     /// From one pack to the next, while blobs are wanted.
     pub pack: Duration,
+    /// For each MiB of a blob from another peer. After that the client sends the blob.
+    pub piece: Duration,
     /// Without any lease, while another client waits.
     pub idle: Duration,
     /// For one test, whatever time limit it asks for.
@@ -30,9 +32,15 @@ impl Patience {
 }
 
 impl Default for Patience {
-    /// One minute; half a minute for an idle client, and an hour for a test.
+    /// One minute; half a minute for an idle client, 1.25 s for another peer, and an hour for a test.
     fn default() -> Self {
         let minute = Duration::from_secs(60);
-        Self { packet: minute, pack: minute, idle: minute / 2, test: 60 * minute }
+        Self {
+            packet: minute,
+            pack: minute,
+            piece: Duration::from_millis(1250),
+            idle: minute / 2,
+            test: 60 * minute,
+        }
     }
 }

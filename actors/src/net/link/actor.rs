@@ -127,6 +127,11 @@ pub struct SendMessage<M: WireMessage>(pub M);
 #[rtype(result = "()")]
 pub struct WaitForCapacity(pub usize);
 
+/// Asks [`Core::is_overdue`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "bool")]
+pub struct IsOverdue;
+
 /// Changes the link's owner: later events are sent to the new one. An event that is already on its way reaches the
 /// previous owner, which must forward it.
 #[derive(Message)]
@@ -519,6 +524,14 @@ impl<M: WireMessage> Handler<WaitForCapacity> for Link<M> {
     fn handle(&mut self, WaitForCapacity(most): WaitForCapacity, _: &mut Self::Context) -> Self::Result {
         let outgoing = Rc::clone(&self.outgoing);
         Box::pin(async move { outgoing.room(most).await })
+    }
+}
+
+impl<M: WireMessage> Handler<IsOverdue> for Link<M> {
+    type Result = bool;
+
+    fn handle(&mut self, _: IsOverdue, _: &mut Self::Context) -> bool {
+        self.core.is_overdue(reactor_now())
     }
 }
 

@@ -51,8 +51,8 @@ mod tls;
 mod unix;
 
 pub use actor::{
-    AllowMessages, ChangeOwner, Close, Established, Link, LinkEvent, LinkId, LinkNews, SendMessage,
-    SendMessageError, Settings, WaitForCapacity,
+    AllowMessages, ChangeOwner, Close, Established, IsOverdue, Link, LinkEvent, LinkId, LinkNews,
+    SendMessage, SendMessageError, Settings, WaitForCapacity,
 };
 pub use core::{Allowance, Core, Effect, Input, Timing};
 pub use end::{End, KEY_NOT_TRUSTED, KEY_REPLACED, SHUTTING_DOWN, Stage, words_of_peer};

@@ -1,5 +1,7 @@
 //! The actor of a proxy, around its core.
 
+mod large_blobs;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,13 +15,12 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::Place;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
-use flotilla_messages::ticket::Ticket;
+use flotilla_messages::port::work::WorkMessage;
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};
 use super::core::{Core, Effect, Input, PeerLimits};
-use super::exchange::{Exchange, Grant, Grants, Holder, LARGE};
+use super::exchange::{Exchange, Grant, Holder, LARGE};
 use super::stall::TICK;
 use super::target::Target;
 use super::transfer::{self, Transfer};
@@ -37,8 +38,6 @@ use crate::trust::identity::Identity;
 
 /// While this many bytes wait to be sent, the next pack is not made.
 const MAX_QUEUED_BYTES: usize = 2 << 20;
-/// Maximum time that a peer waits for other peers to have a large blob before this machine sends it.
-const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time for the link to send its last messages after the proxy has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -285,33 +284,6 @@ impl PeerProxy {
         self.transfer(transfer::Input::Queue { digests, bytes }, context);
     }
 
-    /// Requests the sources of large blobs from the exchange.
-    fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
-        let Some((key, job)) = self.peer else { return };
-        if digests.is_empty() {
-            return;
-        }
-        let own = context.address().recipient();
-        self.job.askers.borrow_mut().insert(self.executor, own);
-        let holder = Holder { key, job };
-        let grants = self.job.exchange.borrow_mut().asks(self.executor, holder, digests);
-        self.grant(grants);
-        context.run_later(EXCHANGE_TIMEOUT, |this, _| {
-            let grant = this.job.exchange.borrow_mut().impatient(this.executor);
-            this.grant(grant.map(|grant| (this.executor, grant)).into_iter().collect());
-        });
-    }
-
-    /// Passes grants to their proxies; this proxy may be among them.
-    fn grant(&self, grants: Grants) {
-        let askers = self.job.askers.borrow();
-        for (executor, grant) in grants {
-            if let Some(asker) = askers.get(&executor) {
-                asker.do_send(Granted(grant));
-            }
-        }
-    }
-
     /// Sends the requested blobs, one pack after the other, as fast as the peer takes them.
     fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let Some(link) = self.link.clone() else { return };
@@ -477,8 +449,11 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                 Input::Said(WorkMessage::Refused { reason })
             }
             LinkEvent::Message(message) => Input::Said(message),
-            LinkEvent::Suspected => Input::Suspected(true),
-            LinkEvent::Recovered => Input::Suspected(false),
+            LinkEvent::Suspected | LinkEvent::Recovered => {
+                let suspected = matches!(news.what, LinkEvent::Suspected);
+                self.set_silent(suspected);
+                Input::Suspected(suspected)
+            }
             LinkEvent::Ended(end) => {
                 self.input(Input::Ended(end), context);
                 self.link = None;
@@ -520,27 +495,6 @@ impl Handler<Troubled> for PeerProxy {
 
     fn handle(&mut self, Troubled(reason): Troubled, context: &mut Self::Context) {
         self.input(Input::Trouble(reason), context);
-    }
-}
-
-impl Handler<Granted> for PeerProxy {
-    type Result = ();
-
-    fn handle(&mut self, Granted(grant): Granted, context: &mut Self::Context) {
-        match grant {
-            _ if self.core.is_over() => {}
-            Grant::Own(digests) => self.send_own(digests, context),
-            Grant::Elsewhere(digests, Holder { key, job }) => {
-                let Some(fetcher) = self.key() else { return };
-                let ticket = Ticket::issue(self.job.identity.signing_key(), &job, fetcher);
-                let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
-                self.input(Input::Fetches(bytes), context);
-                for blobs in digests.chunks(MOST_FETCHED) {
-                    let blobs = blobs.to_vec();
-                    self.send(WorkMessage::Elsewhere { blobs, holder: key, ticket: ticket.clone() });
-                }
-            }
-        }
     }
 }
 

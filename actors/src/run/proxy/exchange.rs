@@ -5,6 +5,8 @@
 //! the blob from it. Each ready peer serves others in turn, a few at a time. So a hundred peers do not all pull the
 //! same engine through this machine's network connection. A peer that cannot fetch a blob requests it again, and gets
 //! it from this machine. So does a peer that has waited too long.
+//!
+//! Nobody waits for a peer that is silent, or is sent to one from which a fetch has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,8 +47,9 @@ pub struct Exchange {
 #[derive(Debug)]
 struct ExchangePeer {
     holder: Holder,
-    /// True if the peer has all inputs of the run.
-    complete: bool,
+    /// True if the peer has all inputs of the run, and no fetch from it has failed.
+    serves: bool,
+    silent: bool,
     /// The blobs that the peer has requested, each with its source.
     blobs: BTreeMap<Digest, SourceState>,
 }
@@ -65,7 +68,30 @@ pub type Grants = Vec<(ExecutorId, Grant)>;
 
 impl ExchangePeer {
     fn new(holder: Holder) -> Self {
-        Self { holder, complete: false, blobs: BTreeMap::new() }
+        Self { holder, serves: false, silent: false, blobs: BTreeMap::new() }
+    }
+
+    /// Gives this source to the blobs that it waits for and that `takes` accepts, and returns them.
+    fn grant(&mut self, source: SourceState, mut takes: impl FnMut(Digest) -> bool) -> Vec<Digest> {
+        let mut granted = Vec::new();
+        for (digest, state) in &mut self.blobs {
+            if *state == SourceState::Waits && takes(*digest) {
+                *state = source;
+                granted.push(*digest);
+            }
+        }
+        granted
+    }
+
+    /// Returns the peers that it fetches from.
+    fn holders(&self) -> BTreeSet<ExecutorId> {
+        self.blobs.values().filter_map(|state| state.holder()).collect()
+    }
+}
+
+impl SourceState {
+    fn holder(self) -> Option<ExecutorId> {
+        if let Self::From(holder) = self { Some(holder) } else { None }
     }
 }
 
@@ -73,15 +99,18 @@ impl Exchange {
     /// Handles a peer's request for large blobs. A blob that the peer requests a second time is sent from this machine.
     pub fn asks(&mut self, peer: ExecutorId, holder: Holder, digests: &[Digest]) -> Grants {
         let asker = self.peers.entry(peer).or_insert_with(|| ExchangePeer::new(holder));
-        let mut again = Vec::new();
+        let (mut again, mut failed) = (Vec::new(), Vec::new());
         for digest in digests {
             match asker.blobs.get_mut(digest) {
-                Some(stand) => {
-                    *stand = SourceState::Own;
+                Some(state) => {
+                    failed.extend(std::mem::replace(state, SourceState::Own).holder());
                     again.push(*digest);
                 }
                 None => drop(asker.blobs.insert(*digest, SourceState::Waits)),
             }
+        }
+        for holder in failed {
+            self.peers.entry(holder).and_modify(|holder| holder.serves = false);
         }
         let mut grants = self.grant_waiting();
         if !again.is_empty() {
@@ -93,7 +122,7 @@ impl Exchange {
     /// Records that a peer has all inputs, whether it had to request any or not.
     pub fn ready(&mut self, peer: ExecutorId, holder: Holder) -> Grants {
         let peer = self.peers.entry(peer).or_insert_with(|| ExchangePeer::new(holder));
-        peer.complete = true;
+        (peer.serves, peer.silent) = (true, false);
         peer.blobs.clear();
         self.grant_waiting()
     }
@@ -106,68 +135,59 @@ impl Exchange {
 
     /// Grants a peer that has waited long enough all blobs that it still waits for, from this machine.
     pub fn impatient(&mut self, peer: ExecutorId) -> Option<Grant> {
-        let peer = self.peers.get_mut(&peer)?;
-        let waiting = peer.blobs.iter_mut().filter(|(_, stand)| **stand == SourceState::Waits);
-        let blobs: Vec<_> = waiting
-            .map(|(digest, stand)| {
-                *stand = SourceState::Own;
-                *digest
-            })
-            .collect();
+        let blobs = self.peers.get_mut(&peer)?.grant(SourceState::Own, |_| true);
         (!blobs.is_empty()).then_some(Grant::Own(blobs))
+    }
+
+    /// Whether the peer has requested large blobs, and is neither ready nor gone.
+    pub fn is_receiving(&self, peer: ExecutorId) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| !peer.blobs.is_empty())
+    }
+
+    /// Records whether a peer is silent.
+    pub fn silent(&mut self, peer: ExecutorId, silent: bool) -> Grants {
+        let Some(peer) = self.peers.get_mut(&peer).filter(|peer| peer.silent != silent) else {
+            return Vec::new();
+        };
+        peer.silent = silent;
+        self.grant_waiting()
     }
 
     /// Grants waiting peers the blobs that have a source now.
     fn grant_waiting(&mut self) -> Grants {
-        let mut waiting = Vec::new();
-        let mut underway = BTreeSet::new();
-        for (number, peer) in &self.peers {
-            for (digest, stand) in &peer.blobs {
-                match stand {
-                    SourceState::Waits => waiting.push((*number, *digest)),
-                    SourceState::Own | SourceState::From(_) => {
-                        underway.insert(*digest);
-                    }
-                }
+        let mut holders = self.holders();
+        let blobs = self.peers.values().filter(|peer| !peer.silent).flat_map(|peer| &peer.blobs);
+        let mut underway: BTreeSet<Digest> =
+            blobs.filter(|(_, state)| **state != SourceState::Waits).map(|(digest, _)| *digest).collect();
+        let mut grants = Vec::new();
+        for (&number, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.silent) {
+            let Some((&(served, from), &holder)) = holders.first_key_value() else {
+                let blobs = peer.grant(SourceState::Own, |digest| underway.insert(digest));
+                grants.extend((!blobs.is_empty()).then_some((number, Grant::Own(blobs))));
+                continue;
+            };
+            // All from one holder: a peer runs only two fetches at a time.
+            let blobs = peer.grant(SourceState::From(from), |_| served < MOST_AT_ONE);
+            if !blobs.is_empty() {
+                holders.pop_first();
+                holders.insert((served + 1, from), holder);
+                grants.push((number, Grant::Elsewhere(blobs, holder)));
             }
         }
-        let mut given: BTreeMap<(ExecutorId, Option<ExecutorId>), Vec<Digest>> = BTreeMap::new();
-        for (number, digest) in waiting {
-            let holder = self.least_busy(number);
-            let from = holder.filter(|(served, _)| *served < MOST_AT_ONE).map(|(_, holder)| holder);
-            let stand = match (holder, from) {
-                (_, Some(holder)) => SourceState::From(holder),
-                // No peer has the blob, and none is getting it.
-                (None, None) if underway.insert(digest) => SourceState::Own,
-                _ => continue,
-            };
-            if let Some(peer) = self.peers.get_mut(&number) {
-                peer.blobs.insert(digest, stand);
-            }
-            given.entry((number, from)).or_default().push(digest);
+        grants
+    }
+
+    /// Returns the peers that can be fetched from, by the number of peers that they serve.
+    fn holders(&self) -> BTreeMap<(usize, ExecutorId), Holder> {
+        let heard = || self.peers.iter().filter(|(_, peer)| !peer.silent);
+        let mut served: BTreeMap<ExecutorId, usize> = BTreeMap::new();
+        for holder in heard().flat_map(|(_, peer)| peer.holders()) {
+            *served.entry(holder).or_default() += 1;
         }
-        let grant = |((number, from), digests): ((ExecutorId, Option<ExecutorId>), Vec<Digest>)| {
-            let grant = match from.and_then(|from| self.peers.get(&from)) {
-                Some(peer) => Grant::Elsewhere(digests, peer.holder),
-                None => Grant::Own(digests),
-            };
-            (number, grant)
-        };
-        given.into_iter().map(grant).collect()
-    }
-
-    /// Returns the peer besides `asker` that has all blobs and serves the fewest others, with the number that it serves.
-    fn least_busy(&self, asker: ExecutorId) -> Option<(usize, ExecutorId)> {
-        let holds = self.peers.iter().filter(|(number, peer)| **number != asker && peer.complete);
-        holds.map(|(number, _)| (self.served_by(*number), *number)).min()
-    }
-
-    /// Returns the number of peers that fetch something from `holder`.
-    fn served_by(&self, holder: ExecutorId) -> usize {
-        self.peers
-            .values()
-            .filter(|peer| peer.blobs.values().any(|s| *s == SourceState::From(holder)))
-            .count()
+        heard()
+            .filter(|(_, peer)| peer.serves)
+            .map(|(number, peer)| ((served.get(number).copied().unwrap_or(0), *number), peer.holder))
+            .collect()
     }
 }
 
@@ -243,6 +263,33 @@ mod tests {
     }
 
     #[test]
+    fn nobody_waits_for_a_silent_peer() {
+        let mut exchange = Exchange::default();
+        (1..=7).for_each(|number| drop(asks(&mut exchange, number, 1)));
+        assert_eq!(exchange.silent(ExecutorId(1), true), [own(2)]);
+        assert_eq!(exchange.ready(ExecutorId(2), holder(2)), [from(3, 2), from(4, 2), from(5, 2)]);
+        assert_eq!(exchange.silent(ExecutorId(6), true), []);
+        assert_eq!(exchange.silent(ExecutorId(3), true), [from(7, 2)]);
+    }
+
+    #[test]
+    fn a_holder_that_failed_one_peer_gets_no_other() {
+        let mut exchange = Exchange::default();
+        exchange.ready(ExecutorId(1), holder(1));
+        (2..=5).for_each(|number| drop(asks(&mut exchange, number, 1)));
+        assert_eq!(asks(&mut exchange, 2, 1), [own(2)]);
+        assert_eq!(exchange.ready(ExecutorId(2), holder(2)), [from(5, 2)]);
+    }
+
+    #[test]
+    fn all_blobs_of_a_peer_come_from_one_holder() {
+        let (mut exchange, blobs) = (Exchange::default(), [1, 2, 3].map(digest));
+        (1..=3).for_each(|number| drop(exchange.ready(ExecutorId(number), holder(number))));
+        let grants = exchange.asks(ExecutorId(4), holder(4), &blobs);
+        assert_eq!(grants, [(ExecutorId(4), Grant::Elsewhere(blobs.to_vec(), holder(1)))]);
+    }
+
+    #[test]
     fn nobody_waits_for_ever() {
         let mut exchange = Exchange::default();
         asks(&mut exchange, 1, 1);
@@ -287,9 +334,7 @@ mod tests {
                         note(exchange.left(peer), &mut granted);
                     }
                 }
-                for holder in exchange.peers.keys() {
-                    prop_assert!(exchange.served_by(*holder) <= MOST_AT_ONE);
-                }
+                prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MOST_AT_ONE));
             }
             let numbers: Vec<_> = exchange.peers.keys().copied().collect();
             for number in numbers {
