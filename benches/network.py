@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """The cost of running on peers: real release binaries, and peers on loopback with separate home directories.
 
-benches/network.py [efficiency] [overhead] [million] [--runs N] [--bin DIR] [--tests N]
+benches/network.py [efficiency] [overhead] [million] [crowd] [--runs N] [--bin DIR] [--tests N]
 
 efficiency  2000 tests that sleep 100 ms on 8 peers of 4 jobs: all equal; one 4 times slower; one killed at half time.
 overhead    20,000 tests that exit at once, on one peer and on this machine, with equal jobs.
 million     1,000,000 tests are listed for 4 peers: the runner's memory after listing and the first 20,000 results.
+crowd       200 peers: the time until the first test has run and until all are ready; how many a short run dials.
 
 Needs `cargo build --release --bins`, and cc for the engine, which is made here. The peers already have the
 inputs: each measurement follows a run of one test on each peer. With --runs, the median is shown. The machine should be
@@ -276,14 +277,44 @@ def million(bench, args):
     bench.row("the most it had until then", peak[1], 250, " MiB")
 
 
+def crowd(bench, args):
+    peers = 200
+    root = bench.tree("crowd", ["first", *(f"sleep-2000-{number:04}" for number in range(1200))])
+    bench.start_peers(peers, 2)
+
+    def times(*words):
+        """The seconds until the first result, and until each peer joined."""
+        began, first, joins = time.monotonic(), None, []
+        command = bench.over_peers(root, "--variants=default", "--no-history", "--no-sorting", "-p", "stream", *words)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, text=True) as process:
+            for line in process.stdout:
+                if line.startswith("PASS"):
+                    first = first or time.monotonic() - began
+                elif joined(line):
+                    joins.append(time.monotonic() - began)
+        if process.returncode:
+            sys.exit(f"the run ended with {process.returncode}")
+        # The peers clean up.
+        time.sleep(2)
+        return first, joins
+
+    for what, runs in [("without the inputs", 1), ("with the inputs", args.runs)]:
+        seen = [times() for _ in range(runs)]
+        count = min(len(joins) for _, joins in seen)
+        bench.row(f"{count} of {peers} peers {what} are ready", statistics.median(joins[-1] for _, joins in seen), 5, " s")
+        bench.row("the first test has run", statistics.median(first for first, _ in seen), 1, " s")
+    bench.row("peers of 2 jobs that join a run of 10 tests", len(times("mjsunit/sleep-2000-000*")[1]), 5)
+    bench.stop_peers()
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
-    parser.add_argument("what", nargs="*", help="efficiency, overhead, million; all without any")
+    parser.add_argument("what", nargs="*", help="efficiency, overhead, million, crowd; all without any")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--tests", type=int, help="other numbers of tests than those of the targets")
     parser.add_argument("--bin", default=os.path.join(HERE, "..", "target", "release"))
     args = parser.parse_args()
-    sections = {"efficiency": efficiency, "overhead": overhead, "million": million}
+    sections = {"efficiency": efficiency, "overhead": overhead, "million": million, "crowd": crowd}
     for name in args.what or sections:
         if name not in sections:
             parser.error(f"{name} is none of {', '.join(sections)}")

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroUsize;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use flotilla_actors::kit::allow_descriptors;
 
 use crate::runner::settings::Settings;
 
@@ -43,14 +43,7 @@ const DESCRIPTORS: (u64, u64) = (10, 64);
 /// [`TooFewDescriptors`] if there are too few even for one job.
 fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
     let (a_job, fixed) = DESCRIPTORS;
-    let needed = fixed.saturating_add(a_job.saturating_mul(jobs.get() as u64));
-    let limit = getrlimit(Resource::Nofile);
-    if limit.current.is_none_or(|current| current >= needed) {
-        return Ok(jobs);
-    }
-    let wanted = limit.maximum.map_or(needed, |maximum| maximum.min(needed));
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit }).is_ok();
-    let available = if raised { wanted } else { limit.current.unwrap_or(needed) };
+    let available = allow_descriptors(descriptors_for(jobs.get()));
     let affordable = usize::try_from(available.saturating_sub(fixed) / a_job).unwrap_or(usize::MAX);
     if affordable >= jobs.get() {
         return Ok(jobs);
@@ -62,4 +55,27 @@ fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
          tests: running {fewer}"
     );
     Ok(fewer)
+}
+
+/// Returns how many of `peers` can be used without taking the file descriptors of `jobs`; warns if not all.
+pub fn affordable_peers(jobs: usize, peers: usize) -> usize {
+    // Its link, and the file that it is being sent.
+    const PER_PEER: u64 = 2;
+    // They fit into the descriptors of the rest of the process.
+    const FREE_PEERS: u64 = 8;
+    let taken = descriptors_for(jobs) - FREE_PEERS * PER_PEER;
+    let available = allow_descriptors(taken.saturating_add(PER_PEER * peers as u64));
+    let affordable = (available.saturating_sub(taken) / PER_PEER).max(1).min(peers as u64) as usize;
+    if affordable < peers {
+        notice!(
+            "runner: warning: the limit of {available} open files (ulimit -n) is too low for {peers} peers: \
+             using {affordable}"
+        );
+    }
+    affordable
+}
+
+fn descriptors_for(jobs: usize) -> u64 {
+    let (a_job, fixed) = DESCRIPTORS;
+    fixed.saturating_add(a_job.saturating_mul(jobs as u64))
 }

@@ -27,6 +27,7 @@ use flotilla_suites::{Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
 
 use crate::host;
+use crate::runner::jobs::affordable_peers;
 use crate::runner::settings::Settings;
 
 /// How long the daemon may take to answer; tests then start without it.
@@ -207,11 +208,12 @@ impl Network {
         request: &Request<'_>,
         home: &Home,
         identity: Identity,
-        found: Found,
+        mut found: Found,
     ) -> Result<PeersOptions, String> {
         let settings = request.settings;
         let inputs = request.tree.inputs().map_err(|bound| bound.to_string())?;
         let (engine, libraries) = engine(request.root, &inputs)?;
+        found.targets.truncate(affordable_peers(request.jobs, found.targets.len()));
         let at_once = !settings.peer.is_empty() || request.jobs == 0;
         let default = if at_once { 0 } else { DEFAULT_MIN_SECONDS };
         Ok(PeersOptions {

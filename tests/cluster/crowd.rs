@@ -2,7 +2,12 @@
 
 use std::time::Instant;
 
+use flotilla_actors::run::StopRequest;
+use flotilla_messages::{EventKind, PeerNews, PeerPart};
+
 use crate::harness::{Cluster, Polls, usable};
+use crate::run::{Ran, open, options, peers};
+use crate::support::Fixture;
 
 const PEERS: usize = 16;
 
@@ -27,5 +32,34 @@ async fn sixteen_peers_around_one_can_all_use_each_other() {
         }
     }
     println!("{PEERS} peers use one another after {:.1} s", start.elapsed().as_secs_f64());
+    cluster.end().await;
+}
+
+/// Regression: a run of one test sent its inputs to every peer.
+#[actix_rt::test]
+async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
+    let (cluster, all) = (Cluster::start(8).await, Vec::from_iter(1..8));
+    for &peer in &all {
+        cluster.approve(peer, 0).await;
+    }
+    // Each peer has two job slots.
+    for (tests, dialled) in [(1, 4), (14, 7)] {
+        let fixture = Fixture::new();
+        (0..tests).for_each(|number| fixture.test(&format!("waits{number}"), "sleep 1000"));
+        let (tree, mut joined) = (open(&fixture, 30), 0);
+        let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &all)));
+        let ran = Ran::watched(options, &tree, move |event, stop| {
+            if let EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }) = event {
+                joined += 1;
+                if joined == dialled {
+                    stop.send(StopRequest::Interrupt).unwrap();
+                }
+            }
+        })
+        .await;
+        let asked =
+            |event: &&EventKind| matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Asked, .. }));
+        assert_eq!(ran.events().filter(asked).count(), dialled, "{:#?}", ran.notices());
+    }
     cluster.end().await;
 }

@@ -1,8 +1,7 @@
 //! Divides the file descriptors, so that connections from the network cannot take those that the Local port, files
 //! and jobs need.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
+use crate::kit::allow_descriptors;
 use crate::net::link::Quotas;
 
 /// The quotas of the Local port. All its links have the same key.
@@ -26,11 +25,7 @@ impl PortQuotas {
     pub fn afford(network: Quotas, jobs: u16) -> Self {
         let wanted = Self { network, local: LOCAL };
         let needed = (wanted.descriptors() + kept(jobs)) as u64;
-        let limit = getrlimit(Resource::Nofile);
-        let Some(current) = limit.current.filter(|current| *current < needed) else { return wanted };
-        let raised = limit.maximum.map_or(needed, |maximum| maximum.min(needed));
-        let available = setrlimit(Resource::Nofile, Rlimit { current: Some(raised), ..limit })
-            .map_or(current, |()| raised);
+        let available = allow_descriptors(needed);
         let quotas = wanted.within(usize::try_from(available).unwrap_or(usize::MAX), jobs);
         if quotas != wanted {
             let links = quotas.network.links;

@@ -5,6 +5,7 @@
 //! | `address` | addresses of peers |
 //! | `clock` | the clocks: time of day, of files, of the reactor |
 //! | `death_watch` | [`DeathWatch`]: detects the death of an actor |
+//! | `open_files` | raises the limit of open files |
 //! | `owner` | whether a file belongs to another user |
 //! | `disk` | [`DiskSpace`]: the free space of a disk |
 //! | `endpoint` | [`Endpoint`]: a TCP address or a unix socket |
@@ -19,6 +20,7 @@ mod clock;
 mod death_watch;
 mod disk;
 mod endpoint;
+mod open_files;
 mod owner;
 pub(crate) mod rate_limit;
 pub(crate) mod runtime;
@@ -31,4 +33,5 @@ pub(crate) use clock::{reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
 pub use disk::DiskSpace;
 pub use endpoint::Endpoint;
+pub use open_files::allow_descriptors;
 pub use owner::other_owner;

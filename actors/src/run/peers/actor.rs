@@ -19,6 +19,7 @@ use super::core::{Core, Effect, Input};
 use crate::content::inputs::{ScanError, StatCache, Tree, scan};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::kit::reactor_now;
+use crate::kit::shell::run_later;
 use crate::net::link::{self, Open};
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
 use crate::run::daemon_client::PeerChange;
@@ -26,11 +27,13 @@ use crate::run::options::{PeersOptions, RunOptions};
 use crate::run::proxy::{
     CaseMaker, Distrust, JobTerms, PeerLimits, PeerProxy, ProxyEvent, StopProxy, Target,
 };
-use crate::run::scheduler::{HowMany, Rated, Rates, Scheduler};
+use crate::run::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler};
 use crate::trust::TrustedKeys;
 
 /// Maximum time to tell peers that the run is over.
 const LAST_WORDS: Duration = Duration::from_secs(1);
+/// The interval at which the scheduler is asked whether it wants more peers.
+const DEMAND_EVERY: Duration = Duration::from_millis(200);
 
 /// The peers of one run.
 pub(in crate::run) struct Peers {
@@ -204,6 +207,23 @@ impl Peers {
         self.job = Some(job);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
+        self.follow_demand(context);
+    }
+
+    /// Brings in as many peers as the scheduler wants, from now on.
+    fn follow_demand(&mut self, context: &mut Context<Self>) {
+        run_later(context, DEMAND_EVERY, |this, context| {
+            if !this.over {
+                this.follow_demand(context);
+            }
+        });
+        if self.core.has_reserve() {
+            context.spawn(self.scheduler.send(PeersWanted).into_actor(self).map(|wanted, this, context| {
+                if let Ok(Some(peers)) = wanted {
+                    this.handle(Input::Wanted(peers), context);
+                }
+            }));
+        }
     }
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
@@ -347,6 +367,11 @@ impl Handler<PeerChange> for Peers {
     type Result = ();
 
     fn handle(&mut self, change: PeerChange, context: &mut Self::Context) {
+        // A peer that is known by its address alone may show this key later.
+        if let PeerChange::Distrusted { key, .. } = &change {
+            self.options.trusted.retain(|trusted| trusted != key);
+            self.job.iter().for_each(|job| job.trusted.remove(*key));
+        }
         match change {
             PeerChange::Distrusted { key, reason } if self.job.is_some() => {
                 self.handle(Input::Distrusted { key, reason }, context);

@@ -1,6 +1,8 @@
 //! Decides when each peer is dialled.
 //!
 //! ```text
+//!  Reserve ───Wanted──────────┐
+//!                             ▼
 //!  Pausing ──PauseOver──▶ Dialled ──Joined──▶ Here ──Over──▶ Pausing, GivenUp or Dismissed
 //!     ▲                      │
 //!     └────────Over──────────┴──▶ GivenUp ──Usable──▶ Dialled
@@ -8,6 +10,8 @@
 //!
 //! A peer that was given up is dialled again only if this host's daemon reports that it can be used since then, or has
 //! moved. One that the scheduler dismissed is never dialled again.
+
+mod reserve;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -36,8 +40,11 @@ pub(super) const MOST_DEAD_JOBS: u32 = 200;
 /// The inputs of the core.
 #[derive(Clone, Debug)]
 pub(super) enum Input {
-    /// The inputs are known: dial these peers.
+    /// The inputs are known: use these peers, the first ones first.
     Begin(Vec<Target>),
+    /// The remaining tests are worth this many peers besides those that have joined. Due regularly while
+    /// [`Core::has_reserve`].
+    Wanted(usize),
     /// The daemon reports that this peer can be used since now, or that it has another address since now.
     Usable(Target),
     /// No peer can be used, for this reason.
@@ -141,6 +148,8 @@ pub(super) enum Effect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PeerState {
+    /// The run has not needed the peer yet.
+    Reserve,
     /// The proxy is dialling, or waits for its turn.
     Dialled,
     /// The peer joined at this time, and is still there.
@@ -163,6 +172,8 @@ struct RunPeer {
     known: bool,
     /// When and why the peer left after it had joined.
     left: Option<(Instant, String)>,
+    /// Why it was last given up, unless it has joined since.
+    given_up_for: Option<String>,
     /// Number of dials since the peer last stayed for [`STEADY`].
     dials: u32,
     /// How often the peer has joined since its last result.
@@ -196,6 +207,8 @@ pub(super) struct Core {
     answering: BTreeSet<usize>,
     /// Why peers are not used, one reason per peer.
     reasons: Vec<String>,
+    /// Whether the user was told that some peers are not needed.
+    reserve_told: bool,
     none_left: bool,
     over: bool,
 }
@@ -212,6 +225,7 @@ impl Core {
             deserted: None,
             answering: BTreeSet::new(),
             reasons: Vec::new(),
+            reserve_told: false,
             none_left: false,
             over: false,
         }
@@ -224,9 +238,11 @@ impl Core {
         }
         match input {
             Input::Begin(peers) => {
-                peers.into_iter().for_each(|target| self.add(target, effects));
+                peers.into_iter().for_each(|target| self.add(target));
+                self.dial_reserve(0, effects);
                 self.look_whether_any_is_left(effects);
             }
+            Input::Wanted(peers) => self.wanted(peers, effects),
             // Without any peer left, the run ends.
             Input::Usable(_) if self.none_left => {}
             Input::Usable(target) => self.usable(target, effects),
@@ -259,17 +275,19 @@ impl Core {
                 }
             }
             Input::Over { peer, key, reason, joined, again } => {
-                let had_any = self.here > 0;
+                // A run that stops dismisses all its peers, and waits for none.
+                let is_loss = self.here > 0 && reason.is_some();
                 if self.left(now, peer, key) {
                     match reason {
                         Some(reason) => {
                             let end = ProxyEnd { reason, joined, again, answered: key.is_some() };
                             self.proxy_ended(now, peer, end, effects);
+                            self.dial_reserve(0, effects);
                         }
                         None => self.dismissed(peer),
                     }
                     self.look_whether_any_is_left(effects);
-                    if had_any && self.has_nobody() && !self.none_left {
+                    if is_loss && self.has_nobody() && !self.none_left {
                         let seconds = self.wait.as_secs();
                         effects.push(Effect::Notice(format!(
                             "no peer is left: waiting up to {seconds} s (--infra-wait)"
@@ -307,25 +325,25 @@ impl Core {
         self.alone && self.here == 0 && self.answering.is_empty()
     }
 
-    fn add(&mut self, target: Target, effects: &mut Vec<Effect>) {
-        let state = PeerState::Pausing;
+    fn add(&mut self, target: Target) {
         self.peers.push(RunPeer {
             target,
-            state,
+            state: PeerState::Reserve,
             moved: false,
             known: false,
             left: None,
+            given_up_for: None,
             dials: 0,
             fruitless_joins: 0,
             dead_jobs: 0,
         });
-        self.dial(self.peers.len() - 1, effects);
     }
 
     fn usable(&mut self, target: Target, effects: &mut Vec<Effect>) {
         let known = self.peers.iter().position(|peer| peer.target.key == target.key);
         let Some((number, peer)) = known.and_then(|at| Some((at, self.peers.get_mut(at)?))) else {
-            return self.add(target, effects);
+            self.add(target);
+            return self.dial_reserve(0, effects);
         };
         // Reports and summaries keep the peer's first name.
         peer.moved = peer.target.address != target.address;
@@ -351,7 +369,7 @@ impl Core {
         let dialled = |peer: &&mut RunPeer| peer.state == PeerState::Dialled;
         let Some(peer) = self.peers.get_mut(number).filter(dialled) else { return };
         let again = if peer.known { " again" } else { "" };
-        (peer.state, peer.known) = (PeerState::Here(now), true);
+        (peer.state, peer.known, peer.given_up_for) = (PeerState::Here(now), true, None);
         peer.fruitless_joins += 1;
         // Dials that failed while it was away do not make the next pause longer.
         peer.dials = peer.dials.min(peer.fruitless_joins);
@@ -420,6 +438,9 @@ impl Core {
             return;
         }
         peer.state = PeerState::GivenUp;
+        if peer.given_up_for.replace(reason.clone()).as_ref() == Some(&reason) {
+            return;
+        }
         let reason = match peer.left.take() {
             Some((_, left)) if !joined => format!("{left}; then {reason}"),
             _ => reason,
@@ -442,8 +463,10 @@ impl Core {
                 PeerState::Dialled | PeerState::Here(_) => {
                     effects.push(Effect::Distrust { peer: number, key, reason: reason.to_owned() });
                 }
-                PeerState::Pausing if peer.target.key == Some(key) => peer.state = PeerState::GivenUp,
-                PeerState::Pausing | PeerState::GivenUp | PeerState::Dismissed => {}
+                PeerState::Reserve | PeerState::Pausing if peer.target.key == Some(key) => {
+                    peer.state = PeerState::GivenUp;
+                }
+                PeerState::Reserve | PeerState::Pausing | PeerState::GivenUp | PeerState::Dismissed => {}
             }
         }
         self.look_whether_any_is_left(effects);

@@ -80,6 +80,45 @@ fn a_peer_that_never_answered_is_given_up_immediately() {
     }
 }
 
+/// Returns a world with a hundred peers, of which the fifth has [`KEY`].
+fn crowd() -> World {
+    let mut world = World { core: Core::new(true, WAIT), now: Instant::now() };
+    let peers = (0..100).map(|number| target("bob", number, (number == 4).then_some(KEY)));
+    assert_eq!(dials(&world.handle(Input::Begin(peers.collect()))), 4);
+    world
+}
+
+#[test]
+fn only_the_peers_that_are_wanted_are_dialled() {
+    let mut world = crowd();
+    let told = world.handle(Input::Wanted(0));
+    assert_eq!(notices(&told), ["leaving out 96 of 100 peers for now: there is too little work for them"]);
+    assert_eq!(world.handle(Input::Wanted(0)), []);
+    assert_eq!([10, 10].map(|peers| dials(&world.handle(Input::Wanted(peers)))), [6, 0]);
+    world.handle(Input::Waits { peer: 0, ahead: 1 });
+    assert_eq!(dials(&world.handle(Input::Wanted(10))), 1, "for the busy one");
+    assert_eq!([500; 4].map(|peers| dials(&world.handle(Input::Wanted(peers)))), [24, 24, 24, 17]);
+    assert!(!world.core.has_reserve());
+}
+
+#[test]
+fn peers_that_are_off_are_replaced_by_ones_that_are_still_trusted() {
+    let mut world = crowd();
+    assert_eq!(dials(&crowd().over(None, false, true)), 2);
+    world.handle(Input::Distrusted { key: KEY, reason: "revoked".into() });
+    let effects = world.over(None, false, true);
+    let first = effects.iter().find(|effect| matches!(effect, Effect::Dial { .. }));
+    assert!(matches!(first, Some(Effect::Dial { peer: 5, .. })), "{effects:?}");
+}
+
+#[test]
+fn the_same_refusal_is_told_once() {
+    let mut world = World::new(false, Some(KEY));
+    assert_eq!(notices(&world.over(Some(KEY), false, false)).len(), 1);
+    assert_eq!(dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))), 1);
+    assert_eq!(world.over(Some(KEY), false, false), []);
+}
+
 #[test]
 fn pauses_grow_until_a_peer_has_stayed() {
     let mut world = World::new(false, None);

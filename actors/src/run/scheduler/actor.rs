@@ -59,6 +59,11 @@ pub struct Rates;
 #[rtype(result = "u64")]
 pub struct HowMany;
 
+/// Requests [`Core::peers_wanted`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<usize>")]
+pub struct PeersWanted;
+
 /// Stops the run early.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
@@ -295,6 +300,14 @@ impl Handler<HowMany> for Scheduler {
 
     fn handle(&mut self, _: HowMany, _: &mut Self::Context) -> u64 {
         self.core.found()
+    }
+}
+
+impl Handler<PeersWanted> for Scheduler {
+    type Result = Option<usize>;
+
+    fn handle(&mut self, _: PeersWanted, _: &mut Self::Context) -> Self::Result {
+        self.core.peers_wanted(Instant::now())
     }
 }
 

@@ -13,6 +13,7 @@
 
 mod assign;
 mod confirm;
+mod demand;
 mod explain;
 mod hand_back;
 mod lost;

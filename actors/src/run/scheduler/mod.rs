@@ -61,7 +61,7 @@ mod sweeps;
 mod table;
 mod unrun_verdicts;
 
-pub use actor::{HowMany, Join, Rated, Rates, Scheduler, Stop};
+pub use actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop};
 pub use core::Core;
 pub use effect::{CaseRead, Effect, Input, ReadCase};
 pub use lister::Listing;

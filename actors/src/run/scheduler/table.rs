@@ -122,6 +122,15 @@ impl Table {
         self.waiting - self.constrained.iter().map(later).sum::<usize>()
     }
 
+    /// Returns, for each queue with tests, their constraint, the length of the first, and how many could run at once.
+    pub(super) fn queues(&self) -> impl Iterator<Item = (Constraint, Length, usize)> {
+        self.plain.iter().chain([&self.again]).chain(self.constrained.values()).filter_map(|queue| {
+            let first = *queue.front()?;
+            let constraint = self.constraint(first);
+            Some((constraint, self.length(first), if constraint.group.is_some() { 1 } else { queue.len() }))
+        })
+    }
+
     fn longest(&mut self) -> Option<Index> {
         let length = self.filled.checked_ilog2()?;
         let queue = self.plain.get_mut(length as usize)?;

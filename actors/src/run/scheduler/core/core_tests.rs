@@ -7,6 +7,8 @@ use crate::execution::executor::{Failed, Judged, Lease};
 use crate::run::fake;
 use crate::run::scheduler::CaseRead;
 
+#[path = "demand_tests.rs"]
+mod demand;
 #[path = "group_tests.rs"]
 mod groups;
 #[path = "loss_tests.rs"]

@@ -1,0 +1,43 @@
+//! Peers that are dialled only once the work is worth them: each costs a transfer, a workspace and a job host.
+
+use super::{Core, Effect, PeerState};
+
+/// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
+/// machine for its copy.
+const FEWEST: usize = 4;
+/// The most new dials for one input, so that the first peers run tests before the last have shaken hands.
+const MOST_AT_ONCE: usize = 24;
+
+impl Core {
+    /// Whether any peer has not been dialled yet.
+    pub(in crate::run) fn has_reserve(&self) -> bool {
+        !self.over && self.in_state(PeerState::Reserve).next().is_some()
+    }
+
+    pub(super) fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
+        self.dial_reserve(peers, effects);
+        if peers == 0 && self.has_reserve() && !std::mem::replace(&mut self.reserve_told, true) {
+            let (left, all) = (self.in_state(PeerState::Reserve).count(), self.peers.len());
+            let text =
+                format!("leaving out {left} of {all} peers for now: there is too little work for them");
+            effects.push(Effect::Notice(text));
+        }
+    }
+
+    /// Dials peers until `wanted` are about to join. One that is busy or drains is not.
+    pub(super) fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
+        let coming = self.in_state(PeerState::Dialled).filter(|peer| !self.answering.contains(peer)).count();
+        let fewest = match self.here {
+            // A dial to a machine that is off takes seconds to fail, so two others follow it.
+            0 => FEWEST + self.in_state(PeerState::GivenUp).count(),
+            here => FEWEST.saturating_sub(here),
+        };
+        let more = wanted.max(fewest).saturating_sub(coming).min(MOST_AT_ONCE);
+        let next: Vec<usize> = self.in_state(PeerState::Reserve).take(more).collect();
+        next.into_iter().for_each(|peer| self.dial(peer, effects));
+    }
+
+    fn in_state(&self, state: PeerState) -> impl Iterator<Item = usize> {
+        self.peers.iter().enumerate().filter(move |(_, peer)| peer.state == state).map(|(number, _)| number)
+    }
+}

@@ -1,0 +1,61 @@
+//! How many more peers the remaining tests are worth.
+
+use std::time::Instant;
+
+use super::Core;
+use crate::run::scheduler::constraint::Constraint;
+use crate::run::scheduler::executor::Executor;
+use crate::run::scheduler::length::Length;
+
+/// A job slot is worth having if it gets this many seconds of work: a peer takes about as long to get ready.
+const WORTHWHILE: f64 = 1.0;
+/// The job slots that a peer is assumed to have until one has joined.
+const ASSUMED_SLOTS: f64 = 16.0;
+
+impl Core {
+    /// Returns how many peers, besides those that have joined, the tests without a verdict would keep busy. Looks at all
+    /// leases, so it is not for every input. `None` if the run is ending.
+    pub fn peers_wanted(&self, now: Instant) -> Option<usize> {
+        if self.is_ending() {
+            return None;
+        }
+        // Tests that take longer than expected show it before they end.
+        let (typical, at_least) = (self.typical.seconds(), self.median_running_time(now));
+        let (mut slots, mut heavy_slots) = (0.0, 0.0);
+        let mut add = |constraint: Constraint, length: Length, tests: usize| {
+            let each = (length.seconds(typical).max(at_least) / WORTHWHILE).min(1.0);
+            *if constraint.heavy { &mut heavy_slots } else { &mut slots } += each * tests as f64;
+        };
+        self.table.queues().for_each(|(constraint, length, tests)| add(constraint, length, tests));
+        for (_, leased) in self.leases.live_until(self.leases.last()) {
+            add(self.table.constraint(leased.index), self.table.length(leased.index), 1);
+        }
+        add(Constraint::default(), Length::of(None, false), self.reruns.waiting());
+
+        let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS);
+        Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
+    }
+
+    /// Returns how many more average peers it takes to have `wanted` slots in all.
+    fn peers_for(&self, wanted: f64, slots: fn(&Executor) -> usize, assumed: f64) -> usize {
+        let usable = || self.executors.iter().map(|(_, executor)| executor).filter(|one| one.is_usable());
+        let peers = || usable().filter(|executor| !executor.is_local());
+        let each = match peers().count() {
+            0 => assumed,
+            count => peers().map(slots).sum::<usize>() as f64 / count as f64,
+        };
+        let missing = wanted - usable().map(slots).sum::<usize>() as f64;
+        (missing.max(0.0) / each).ceil() as usize
+    }
+
+    /// Returns the median of the seconds that running tests have taken so far.
+    fn median_running_time(&self, now: Instant) -> f64 {
+        let mut starts: Vec<Instant> =
+            self.leases.live_until(self.leases.last()).filter_map(|(_, leased)| leased.started).collect();
+        if starts.is_empty() {
+            return 0.0;
+        }
+        let middle = starts.len() / 2;
+        now.saturating_duration_since(*starts.select_nth_unstable(middle).1).as_secs_f64()
+    }
+}
