@@ -2,20 +2,21 @@
 //! again.
 //!
 //! ```sh
-//! FLOTILLA_CHAOS_RUNS=50 FLOTILLA_CHAOS_SEED=7 cargo test --test network_faults chaos -- --nocapture
+//! FLOTILLA_CHAOS_RUNS=50 FLOTILLA_CHAOS_SEED=7 FLOTILLA_CHAOS_FLEETS=4 cargo test --test network_faults chaos -- --nocapture
 //! ```
 //!
-//! Without the first variable there are two runs. Prints the seed, and for each run its faults and its number of
-//! verdicts, in total and by place. Equal seeds give equal faults at equal numbers of verdicts; how the machines react
-//! may differ.
+//! Without the first variable there are two runs. The third spreads them over fleets that work at the same time. Prints
+//! for each run its seed, its faults and its number of verdicts, in total and by place. Equal seeds give equal faults at
+//! equal numbers of verdicts; how the machines react may differ.
 
-use std::collections::BTreeSet;
-use std::time::Instant;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
 use crate::bridge::Host;
-use crate::fleet::{Fleet, freeze};
+use crate::fleet::{Fleet, damage_store, freeze, kill_and_start, kill_job_hosts};
 use crate::run::{Ended, Run};
 use crate::support::until;
 use crate::trees::Known;
@@ -27,6 +28,9 @@ const TESTS: usize = 120;
 const RUNS: u64 = 2;
 /// Size of each peer's disk in MiB.
 const DISK: u32 = 24;
+/// Longer than a link survives.
+const OUTAGE: Duration = Duration::from_secs(12);
+
 /// A fault that may happen during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
@@ -46,6 +50,20 @@ enum Fault {
     Flicker(usize),
     /// A peer's disk is full.
     Fill(usize),
+    /// A peer drains until the run is over.
+    Drain(usize),
+    /// SIGKILL of a peer's job hosts.
+    KillJob(usize),
+    /// The files in a peer's store are cut or have a flipped bit, from the beginning.
+    Damage(usize),
+    /// SIGKILL of all peers, which are started again at once.
+    RebootAll,
+    /// `restart --now` of one peer after the other.
+    RestartAll,
+    /// The runner's own cable is unplugged for [`OUTAGE`].
+    Outage,
+    /// `--local-jobs 0`.
+    PeersOnly,
     /// All cables are slow and lossy, from the beginning.
     Slow,
     /// SIGKILL of the daemon on the runner's machine.
@@ -63,7 +81,7 @@ enum Fault {
 impl Fault {
     fn thrown(dice: &mut fastrand::Rng) -> Self {
         let peer = dice.usize(..4);
-        match dice.u8(..14) {
+        match dice.u8(..20) {
             0 => Self::Kill(peer),
             1 => Self::Reboot(peer),
             2 => Self::Restart(peer),
@@ -77,6 +95,12 @@ impl Fault {
             10 => Self::Rival,
             11 => Self::Island,
             12 => Self::Sleep,
+            13 => Self::Drain(peer),
+            14 => Self::KillJob(peer),
+            15 => Self::Damage(peer),
+            16 => Self::RebootAll,
+            17 => Self::RestartAll,
+            18 => Self::Outage,
             _ => Self::Runner,
         }
     }
@@ -91,24 +115,32 @@ impl Fault {
             | Self::Pause(peer)
             | Self::Cut(peer)
             | Self::Flicker(peer)
+            | Self::Drain(peer)
+            | Self::KillJob(peer)
+            | Self::Damage(peer)
             | Self::Fill(peer) => Some(peer),
-            Self::Slow | Self::Alone | Self::Rival | Self::Island | Self::Sleep | Self::Runner => None,
+            _ => None,
+        }
+    }
+
+    /// Whether the fault cannot happen in one run with the other.
+    fn excludes(self, other: Self) -> bool {
+        match self {
+            _ if self == other => true,
+            Self::RebootAll | Self::RestartAll => other.peer().is_some(),
+            Self::Island => matches!(other, Self::Outage | Self::PeersOnly),
+            _ => self.peer().is_some() && self.peer() == other.peer(),
         }
     }
 }
 
-/// Returns up to three faults, each with the number of verdicts after which it happens. There is at most one per peer,
-/// and none after the runner is killed.
+/// Returns up to three faults, each with the number of verdicts after which it happens; none after the runner is killed.
+/// Half of the runs also have no local jobs.
 fn plan(dice: &mut fastrand::Rng) -> Vec<(usize, Fault)> {
-    let mut plan: Vec<(usize, Fault)> = Vec::new();
-    let (mut peers, mut others) = (BTreeSet::new(), BTreeSet::new());
+    let mut plan = Vec::from_iter(dice.bool().then_some((0, Fault::PeersOnly)));
     for _ in 0..dice.usize(1..=3) {
         let fault = Fault::thrown(dice);
-        let fresh = match fault.peer() {
-            Some(peer) => peers.insert(peer),
-            None => others.insert(fault),
-        };
-        if fresh {
+        if !plan.iter().any(|&(_, other)| fault.excludes(other) || other.excludes(fault)) {
             plan.push((dice.usize(5..70), fault));
         }
     }
@@ -141,7 +173,11 @@ impl Scene<'_> {
         let slow = self
             .has(Fault::Slow)
             .then(|| Lossy::new(&self.fleet.bridge, &self.fleet.all(), 100, 1.0, self.seed));
-        let mut run = self.fleet.run(self.known);
+        for peer in (0..4).filter(|peer| self.has(Fault::Damage(*peer))) {
+            damage_store(self.peer(peer), self.seed);
+        }
+        let jobs = if self.has(Fault::PeersOnly) { "--local-jobs=0" } else { "--local-jobs=1" };
+        let mut run = Run::start(&self.fleet.own, self.known, &[jobs]);
         let rival = self.has(Fault::Rival).then(|| Run::start(&self.fleet.own, rival, &["mjsunit/pass*"]));
         for (verdicts, fault) in &self.plan {
             // If the run is over before that, the fault happens to an idle fleet.
@@ -168,10 +204,15 @@ impl Scene<'_> {
         };
         match fault {
             Fault::Kill(peer) => self.peer(peer).machine.send(Signal::KILL),
-            Fault::Reboot(peer) => {
-                self.peer(peer).machine.send(Signal::KILL);
-                until("it is dead", || self.peer(peer).machine.pid().is_none());
-                self.peer(peer).start_again();
+            Fault::Reboot(peer) => kill_and_start(&fleet.peers[peer..=peer]),
+            Fault::RebootAll => kill_and_start(&fleet.peers),
+            Fault::RestartAll => fleet.restart_peers(&["--now"]),
+            Fault::Drain(peer) => drop(self.peer(peer).done(&["drain", "on"])),
+            Fault::KillJob(peer) => kill_job_hosts(self.peer(peer)),
+            Fault::Outage => {
+                fleet.bridge.plug(&fleet.own.name, false);
+                run.within(OUTAGE);
+                fleet.bridge.plug(&fleet.own.name, true);
             }
             Fault::Restart(peer) => {
                 self.peer(peer).done(&["stop"]);
@@ -195,13 +236,15 @@ impl Scene<'_> {
             Fault::Sleep => {
                 run.freeze(true);
                 // A frozen or dead peer does not become free before it is mended.
-                if !self.plan.iter().any(|(_, other)| other.peer().is_some() || *other == Fault::Rival) {
+                let keeps_busy =
+                    |other: Fault| other.peer().is_some() || matches!(other, Fault::Rival | Fault::RebootAll);
+                if !self.plan.iter().any(|(_, other)| keeps_busy(*other)) {
                     fleet.until_free();
                 }
                 run.freeze(false);
             }
             Fault::Runner => run.kill(),
-            Fault::Slow | Fault::Rival => {}
+            Fault::Slow | Fault::Rival | Fault::Damage(_) | Fault::PeersOnly => {}
         }
     }
 
@@ -212,6 +255,7 @@ impl Scene<'_> {
             Fault::Cut(peer) => self.fleet.bridge.plug(&self.peer(peer).name, true),
             Fault::Fill(peer) => self.fleet.disks[peer].clear(),
             Fault::Island => self.fleet.bridge.plug(&self.fleet.own.name, true),
+            Fault::Drain(peer) => drop(self.peer(peer).done(&["drain", "off"])),
             Fault::Alone => self.fleet.own.start_again(),
             _ => {}
         }
@@ -222,39 +266,64 @@ fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().expect(name))
 }
 
-#[test]
-fn many_runs_with_faults_that_dice_choose_lose_nothing() {
-    let Some(fleet) = Fleet::with_disks(&[Some(DISK); 4]) else { return };
-    let runs = setting("FLOTILLA_CHAOS_RUNS").unwrap_or(RUNS);
-    let seed = setting("FLOTILLA_CHAOS_SEED").unwrap_or_else(|| fastrand::u64(..1_000_000));
-    println!("seed {seed}, {runs} runs");
-    let (known, rival) = (Known::mixed(TESTS), Known::of(TESTS / 3, "sleep 0.1"));
-    let rival_tests = TESTS / 3;
-    let mut verdicts = 0;
-    for number in 0..runs {
-        let begun = Instant::now();
-        let mut dice = fastrand::Rng::with_seed(seed.wrapping_add(number));
-        let plan = plan(&mut dice);
-        print!("run {number}: {plan:?}");
-        let scene = Scene { fleet: &fleet, known: &known, plan, seed: seed.wrapping_add(number) };
-        let (ended, second) = scene.play(&rival);
-        match &ended {
-            Some(ended) => {
-                ended.is_right(&known);
-                verdicts += ended.verdicts.len();
-                print!(": {} verdicts, {:?}", ended.verdicts.len(), ended.places);
-            }
-            None => print!(": the runner was killed"),
-        }
-        if let Some(second) = second {
-            assert_eq!((second.status.code(), second.verdicts.len()), (Some(0), rival_tests), "{second:#?}");
-            verdicts += second.verdicts.len();
-            print!("; its rival: {} verdicts, {:?}", second.verdicts.len(), second.places);
-        }
-        let ran = begun.elapsed();
-        until("no process is left", || rival.tree.processes().is_empty());
-        fleet.is_well(&known);
-        println!("; {:.1} s, well again after {:.1} s", ran.as_secs_f64(), begun.elapsed().as_secs_f64());
+/// Plays the run of this seed, checks it and the fleet, and returns the number of verdicts.
+fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize {
+    let begun = Instant::now();
+    let scene = Scene { fleet, known, plan: plan(&mut fastrand::Rng::with_seed(seed)), seed };
+    let (ended, second) = scene.play(rival);
+    ended.iter().for_each(|ended| ended.is_right(known));
+    if let Some(second) = &second {
+        assert_eq!((second.status.code(), second.verdicts.len()), (Some(0), TESTS / 3), "{second:#?}");
     }
-    println!("seed {seed}: {runs} runs, {verdicts} verdicts, none lost");
+    let ran = begun.elapsed();
+    until("no process is left", || rival.tree.processes().is_empty());
+    fleet.is_well(known);
+    let ends = || ended.iter().chain(&second);
+    let verdicts = ends().map(|ended| ended.verdicts.len()).sum();
+    let (places, well) = (Vec::from_iter(ends().map(|ended| &ended.places)), begun.elapsed());
+    println!(
+        "seed {seed}: {:?}: {verdicts} verdicts, {places:?}; {ran:.1?}, well after {well:.1?}",
+        scene.plan
+    );
+    verdicts
+}
+
+/// Plays runs until no seed is left, on a new fleet after each failure. Returns each run's number of verdicts, or its
+/// seed if it failed.
+fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
+    let mut results = Vec::new();
+    while let Some(fleet) = Fleet::with_disks(&[Some(DISK); 4]) {
+        let (known, rival) = (Known::mixed(TESTS).with_large_file(), Known::of(TESTS / 3, "sleep 0.1"));
+        loop {
+            let Some(seed) = next_seed() else { return results };
+            let result = catch_unwind(AssertUnwindSafe(|| checked_run(&fleet, &known, &rival, seed)));
+            results.push(result.as_ref().copied().map_err(|_| seed));
+            if result.is_err() {
+                println!("seed {seed} FAILED: {:?}", plan(&mut fastrand::Rng::with_seed(seed)));
+                break;
+            }
+        }
+    }
+    results
+}
+
+#[test]
+fn many_runs_with_random_faults_lose_nothing() {
+    let first = setting("FLOTILLA_CHAOS_SEED").unwrap_or(0);
+    let seeds = Mutex::new(first..first + setting("FLOTILLA_CHAOS_RUNS").unwrap_or(RUNS));
+    let one_fleet = || series(|| seeds.lock().unwrap().next());
+    let results = std::thread::scope(|scope| {
+        let others: Vec<_> =
+            (1..setting("FLOTILLA_CHAOS_FLEETS").unwrap_or(1)).map(|_| scope.spawn(one_fleet)).collect();
+        let mut results = one_fleet();
+        results.extend(others.into_iter().flat_map(|other| other.join().unwrap()));
+        results
+    });
+    println!(
+        "{} runs from seed {first}, {} verdicts",
+        results.len(),
+        results.iter().flatten().sum::<usize>()
+    );
+    let failed: Vec<u64> = results.into_iter().filter_map(Result::err).collect();
+    assert!(failed.is_empty(), "to repeat one of {failed:?}: FLOTILLA_CHAOS_RUNS=1 FLOTILLA_CHAOS_SEED=...");
 }

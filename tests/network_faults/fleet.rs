@@ -1,9 +1,10 @@
 //! The runner's own machine and its peers.
 
+use std::fs;
 use std::process::{Child, Stdio};
 
 use flotilla_messages::for_tests::skipped;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::bridge::{Bridge, Host, succeeded_all, usable};
 use crate::disk::Disk;
@@ -47,7 +48,7 @@ impl Fleet {
                 }
             }
             machine.done(&["setup"]);
-            std::fs::write(machine.path("peerd.toml"), "[work]\njobs = 2\n").unwrap();
+            fs::write(machine.path("peerd.toml"), "[work]\njobs = 2\n").unwrap();
             peers.push(Host::with(&bridge, name, machine));
         }
         let fleet = Self { own, peers, disks, bridge };
@@ -70,6 +71,13 @@ impl Fleet {
         };
         let starting: Vec<Child> = self.peers.iter().chain([&self.own]).map(start).collect();
         succeeded_all(starting);
+    }
+
+    /// Restarts one peer after the other, with these options.
+    pub fn restart_peers(&self, options: &[&str]) {
+        for peer in &self.peers {
+            peer.done(&[&["restart", "--allow-root"], options].concat());
+        }
     }
 
     /// Returns all peers.
@@ -97,7 +105,7 @@ impl Fleet {
     pub fn until_free(&self) {
         for peer in &self.peers {
             support::until(&format!("{} is free", peer.name), || {
-                std::fs::read_dir(peer.machine.path("work/tmp")).is_ok_and(|left| left.count() == 0)
+                fs::read_dir(peer.machine.path("work/tmp")).is_ok_and(|left| left.count() == 0)
             });
         }
     }
@@ -130,4 +138,46 @@ impl Fleet {
 /// Freezes a machine's daemon, or lets it continue.
 pub fn freeze(peer: &Host, frozen: bool) {
     peer.machine.send(if frozen { Signal::STOP } else { Signal::CONT });
+}
+
+/// Kills the daemons of these machines at once, and starts them again.
+pub fn kill_and_start(peers: &[Host]) {
+    peers.iter().for_each(|peer| peer.machine.send(Signal::KILL));
+    for peer in peers {
+        support::until("it is dead", || peer.machine.pid().is_none());
+        peer.start_again();
+    }
+}
+
+/// Kills the job hosts that a daemon has started.
+pub fn kill_job_hosts(peer: &Host) {
+    let parent = format!("PPid:\t{}\n", peer.machine.pid().unwrap());
+    for process in fs::read_dir("/proc").unwrap().flatten() {
+        let has =
+            |file, text| fs::read_to_string(process.path().join(file)).is_ok_and(|all| all.contains(text));
+        if has("status", parent.as_str()) && has("cmdline", "--job-host") {
+            let pid = Pid::from_raw(process.file_name().to_str().unwrap().parse().unwrap());
+            // It may have ended by now.
+            let _ = kill_process(pid.unwrap(), Signal::KILL);
+        }
+    }
+}
+
+/// Cuts each blob and pack of an idle peer or flips a bit in it, and empties the workspaces so that they are needed.
+pub fn damage_store(peer: &Host, seed: u64) {
+    let mut dice = fastrand::Rng::with_seed(seed);
+    let entries = |path| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    for file in entries(peer.machine.path("blobs")).flat_map(entries) {
+        let Some(mut bytes) = fs::read(&file).ok().filter(|bytes| !bytes.is_empty()) else { continue };
+        let at = dice.usize(..bytes.len());
+        if dice.bool() {
+            bytes.truncate(at);
+        } else {
+            bytes[at] ^= 1;
+        }
+        fs::write(file, bytes).unwrap();
+    }
+    for workspace in entries(peer.machine.path("work")) {
+        let _ = fs::remove_dir_all(workspace.join("root/test"));
+    }
 }

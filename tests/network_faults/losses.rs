@@ -3,17 +3,10 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
-
-use crate::bridge::Host;
-use crate::fleet::Fleet;
+use crate::disk::Disk;
+use crate::fleet::{Fleet, kill_and_start};
 use crate::run::Run;
-use crate::trees::Known;
-
-fn kill_and_start(peers: &[Host]) {
-    peers.iter().for_each(|peer| peer.machine.send(Signal::KILL));
-    peers.iter().for_each(Host::start_again);
-}
+use crate::trees::{Known, WRITES};
 
 /// Regression: tests were "CRASH: took down 2 executors".
 #[test]
@@ -33,16 +26,13 @@ fn tests_pass_although_all_peers_are_killed_twice() {
 #[ignore = "takes five minutes: .ci/full"]
 fn long_tests_pass_whatever_happens_to_all_peers() {
     type Fault = fn(&Fleet);
-    const FAULTS: [(&str, Fault); 6] = [
+    const FAULTS: [(&str, Fault); 7] = [
         ("none", |_| {}),
-        ("restart", |fleet| {
-            fleet.peers.iter().for_each(|peer| drop(peer.done(&["restart", "--allow-root"])));
-        }),
-        ("restart --now", |fleet| {
-            fleet.peers.iter().for_each(|peer| drop(peer.done(&["restart", "--now", "--allow-root"])));
-        }),
+        ("restart", |fleet| fleet.restart_peers(&[])),
+        ("restart --now", |fleet| fleet.restart_peers(&["--now"])),
         ("kill -9 of all", |fleet| kill_and_start(&fleet.peers)),
-        ("rolling kill -9", |fleet| {
+        ("rolling kill -9", |fleet| fleet.peers.chunks(1).for_each(kill_and_start)),
+        ("rolling kill -9, a second apart", |fleet| {
             for peer in fleet.peers.chunks(1) {
                 kill_and_start(peer);
                 sleep(Duration::from_secs(1));
@@ -65,8 +55,9 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
     });
 }
 
-/// Returns the time of a run with a fault 2 s after its start, and another 2 s after the end of that one.
-fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> Duration {
+/// Returns the time of a run with a fault 2 s after its start, and another 2 s after the end of that one; and for
+/// how long the run knew that it had no peer.
+fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
     fleet.peers.iter().for_each(|peer| fleet.until_usable(peer));
     let known = Known::of(12, "sleep 8");
     let begun = Instant::now();
@@ -74,8 +65,19 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> Duration {
     run.amid(&fleet.all(), 0);
     std::thread::scope(|scope| {
         let ended = scope.spawn(|| {
+            let (mut deserted, mut without_peers) = (None, Duration::ZERO);
+            run.reaches(|run| {
+                match run.seen.last() {
+                    Some(line) if line.contains("no peer is left") => deserted = Some(Instant::now()),
+                    Some(line) if line.contains(" joined") => {
+                        without_peers += deserted.take().map_or(Duration::ZERO, |since| since.elapsed());
+                    }
+                    _ => {}
+                }
+                false
+            });
             run.end().is_right(&known);
-            begun.elapsed()
+            (begun.elapsed(), without_peers)
         });
         for _ in 0..2 {
             sleep(Duration::from_secs(2));
@@ -83,4 +85,15 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> Duration {
         }
         ended.join().unwrap()
     })
+}
+
+/// Regression: tests that failed before the peer noticed its full disk were FAIL.
+#[test]
+fn a_full_disk_is_no_verdict() {
+    let Some(fleet) = Fleet::with_disks(&[Some(24), Some(24), Some(24), None]) else { return };
+    let known = Known::of(150, &format!("sleep 0.03 && {WRITES}"));
+    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
+    run.reaches(|run| run.verdicts() >= 20);
+    fleet.disks.iter().for_each(Disk::fill);
+    run.end().is_right(&known);
 }

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quick_junit::{Report, TestCaseStatus};
 use rustix::process::{Pid, Signal, kill_process};
@@ -76,7 +76,7 @@ impl Run {
     }
 
     /// Waits until `holds` returns true. Returns false if the runner ends before that.
-    pub fn reaches(&mut self, holds: impl Fn(&Self) -> bool) -> bool {
+    pub fn reaches(&mut self, mut holds: impl FnMut(&Self) -> bool) -> bool {
         loop {
             if holds(self) {
                 return true;
@@ -88,6 +88,14 @@ impl Run {
                     panic!("nothing is said for {PATIENCE:?} after {:#?}", self.seen)
                 }
             }
+        }
+    }
+
+    /// Waits for the runner's end, but no longer than this.
+    pub fn within(&mut self, time: Duration) {
+        let end = Instant::now() + time;
+        while let Ok(line) = self.lines.recv_timeout(end.saturating_duration_since(Instant::now())) {
+            self.seen.push(line);
         }
     }
 

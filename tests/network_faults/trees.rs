@@ -48,6 +48,13 @@ impl Known {
         known
     }
 
+    /// Adds a file that peers get from one another, and a test that reads it.
+    pub fn with_large_file(mut self) -> Self {
+        self.tree.file("test/mjsunit/large", "y\n".repeat(600_000));
+        self.test("large", "PASS", "yes | head -n 600000 | cmp - test/mjsunit/large");
+        self
+    }
+
     fn test(&mut self, name: &str, verdict: &str, script: &str) {
         self.tree.test(name, script);
         self.verdicts.insert(format!("mjsunit/{name}"), verdict.to_owned());

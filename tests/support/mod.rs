@@ -215,7 +215,10 @@ pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < Duration::from_secs(30), "waited too long until {what}");
-        std::thread::park_timeout(Duration::from_millis(5));
+        // A condition may start a process, so a long wait asks less often.
+        std::thread::park_timeout(
+            (start.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(200)),
+        );
     }
 }
 
