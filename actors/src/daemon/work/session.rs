@@ -193,14 +193,12 @@ impl Session {
             (Input::JobDied(reason), _) => {
                 self.flush(effects);
                 effects.push(Effect::Send(WorkMessage::JobDied { reason: reason.clone() }));
-                effects.push(Effect::Close(reason.clone()));
-                self.over(reason, effects);
+                self.close(reason, effects);
             }
             (Input::Refuse(reason), _) => self.refuse(reason, effects),
             (Input::Stop(reason), _) => {
                 self.flush(effects);
-                effects.push(Effect::Close(reason.clone()));
-                self.over(reason, effects);
+                self.close(reason, effects);
             }
             (Input::LinkEnded(reason), _) => self.over(reason, effects),
             (Input::Allotted(allotment), SessionState::Working) => self.allotted(allotment, effects),
@@ -261,11 +259,7 @@ impl Session {
             (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
                 self.refuse("leases before this machine was ready".into(), effects);
             }
-            (WorkMessage::Done, _) => {
-                let reason = "done".to_owned();
-                effects.push(Effect::Close(reason.clone()));
-                self.over(reason, effects);
-            }
+            (WorkMessage::Done, _) => self.close("done".into(), effects),
             (
                 WorkMessage::Queue { .. }
                 | WorkMessage::Want(_)
@@ -514,6 +508,11 @@ impl Session {
     fn refuse(&mut self, reason: String, effects: &mut Vec<Effect>) {
         self.flush(effects);
         effects.push(Effect::Send(WorkMessage::Refused { reason: reason.clone() }));
+        self.close(reason, effects);
+    }
+
+    /// Ends the session from this side.
+    fn close(&mut self, reason: String, effects: &mut Vec<Effect>) {
         effects.push(Effect::Close(reason.clone()));
         self.over(reason, effects);
     }

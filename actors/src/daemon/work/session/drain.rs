@@ -43,9 +43,7 @@ impl Session {
         // A client accepts returned leases only while its credit is 0.
         self.flush(effects);
         if self.out.is_empty() {
-            let reason = "it has drained".to_owned();
-            effects.push(Effect::Close(reason.clone()));
-            self.over(reason, effects);
+            self.close("it has drained".into(), effects);
         }
     }
 }
