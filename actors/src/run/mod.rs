@@ -16,7 +16,7 @@
 //! | [`history`] | expected durations, and the thread that reads and writes the history |
 //! | [`daemon_client`] | the client side of the Local port |
 //! | `drive` | [`run`]: builds everything, waits for the end, cleans up |
-//! | `peers` | starts and ends the proxies of peers, and decides when a peer is dialled again |
+//! | [`peers`] | starts and ends the proxies of peers, and decides when a peer is dialled again |
 //! | `sandbox` | this machine's executor if its tests are confined |
 //! | `options` | the options and errors of a run |
 //! | `request`, `stop` | requests to stop, and what causes them: signals, a reader that has left |
@@ -37,7 +37,7 @@ mod event;
 pub(crate) mod fake;
 pub mod history;
 mod options;
-mod peers;
+pub mod peers;
 pub mod proxy;
 mod request;
 mod sandbox;

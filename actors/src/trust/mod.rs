@@ -11,6 +11,7 @@
 //! | `trusted_keys` | [`TrustedKeys`]: the set of keys that links check |
 //! | `core` | the decisions: a state machine without clock, file, socket or actor |
 //! | `effect` | what the core decides |
+//! | `order` | [`TrustOrder`]: what links must do for it |
 //! | `successors` | which keys were replaced, and why a thief gains nothing by replacing one |
 //! | `rotation` | which handovers the core keeps |
 //! | `closure` | reachability, with chains |
@@ -31,6 +32,7 @@ mod effect;
 pub mod identity;
 mod ledger;
 mod obstacle;
+mod order;
 mod refusal;
 mod rotation;
 #[cfg(test)]
@@ -46,10 +48,11 @@ pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, Policy, RENEWAL, State
 pub use effect::{Effect, TrustRecord};
 pub use ledger::{Handled, Ledger};
 pub use obstacle::Obstacle;
+pub use order::TrustOrder;
 pub use refusal::Refusal;
 pub use standing::Standing;
 pub use store::{
     Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, Standings, StopTrustStore,
-    TrustInput, TrustOrder, TrustStore, follows,
+    TrustInput, TrustStore, follows,
 };
 pub use trusted_keys::TrustedKeys;

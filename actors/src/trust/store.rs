@@ -17,6 +17,7 @@ use super::core::{Input, MOST_TRUSTED};
 use super::effect::Effect;
 use super::ledger::{Handled, Ledger};
 use super::obstacle::Obstacle;
+use super::order::TrustOrder;
 use super::refusal::Refusal;
 use super::standing::Standing;
 use crate::kit::rate_limit::{RateLimit, StrangerLog};
@@ -51,53 +52,6 @@ pub struct TrustStore {
     /// Why a record is not on disk.
     unsaved_reason: Option<String>,
     _watched: Watched,
-}
-
-/// An instruction for links, sent to their owner.
-#[derive(Clone, Debug, PartialEq, Eq, Message)]
-#[rtype(result = "()")]
-pub enum TrustOrder {
-    /// This is this machine's statement from now on: send it to all peers, and first on every new link.
-    Own(ByteBuf),
-    /// These handovers lead to this machine's key: present them first on every new link.
-    Lineage(ByteBuf),
-    /// The known handovers have changed.
-    Handovers {
-        /// All of them, for peers that link from now on.
-        all: ByteBuf,
-        /// Those that the linked peers have not been sent.
-        new: ByteBuf,
-        /// The old keys of all of them.
-        replaced: BTreeSet<Fingerprint>,
-    },
-    /// Send this statement to these peers.
-    Tell {
-        /// The keys of the receivers.
-        to: Vec<Fingerprint>,
-        /// The exact bytes of the statement.
-        statement: ByteBuf,
-    },
-    /// Send the list of known statements to this peer.
-    Introduce {
-        /// The key of the receiver.
-        to: Fingerprint,
-        /// The issuers with their serials, divided into messages of at most [`MOST_ISSUERS`].
-        serials: Vec<Vec<Serial>>,
-    },
-    /// Request this issuer's statement.
-    Ask {
-        /// The key that issues the statement.
-        issuer: Fingerprint,
-        /// The peer to send the request to; `None` for any peer.
-        from: Option<Fingerprint>,
-    },
-    /// Close the links to this key.
-    Close {
-        /// The key whose links must close.
-        key: Fingerprint,
-        /// Why the key is not trusted.
-        reason: Obstacle,
-    },
 }
 
 /// A decision, sent to the actors that look for peers or serve them.
@@ -292,28 +246,12 @@ impl TrustStore {
                 self.trusted.remove(*key);
                 self.decide(Decision::Distrusted(*key));
             }
-            Effect::Close { key, reason } => {
-                self.orders.do_send(TrustOrder::Close { key: *key, reason: reason.clone() });
-            }
-            Effect::Push { to, statement } => {
-                let statement = ByteBuf::from(statement.bytes());
-                self.orders.do_send(TrustOrder::Tell { to: to.clone(), statement });
-            }
             Effect::Spread(handover) => {
                 let (old, new) = (handover.old(), handover.successor());
                 if let Some(left_out) = self.log.pass(Instant::now(), Some(old)) {
                     log::info!(target: "trust", "{old} has handed over to {new}{left_out}");
                 }
                 self.spread(Handover::join([handover]));
-            }
-            Effect::Introduce(to) => {
-                let all: Vec<Serial> =
-                    self.ledger.core().serials().map(|(issuer, serial)| Serial { issuer, serial }).collect();
-                let serials = all.chunks(MOST_ISSUERS).map(<[Serial]>::to_vec).collect();
-                self.orders.do_send(TrustOrder::Introduce { to: *to, serials });
-            }
-            Effect::Fetch { issuer, from } => {
-                self.orders.do_send(TrustOrder::Ask { issuer: *issuer, from: *from });
             }
             Effect::TrustedBy(key) => {
                 if let Some(left_out) = self.log.pass(Instant::now(), Some(*key)) {
@@ -323,7 +261,11 @@ impl TrustStore {
                     );
                 }
             }
-            Effect::Publish(_) | Effect::Store(_) | Effect::Refused(_) => {}
+            other => {
+                if let Some(order) = TrustOrder::of(other, self.ledger.core()) {
+                    self.orders.do_send(order);
+                }
+            }
         }
     }
 

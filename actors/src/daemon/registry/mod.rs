@@ -20,5 +20,6 @@ pub use actor::{
     GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot, Performance,
     ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
 };
+pub use core::{Core, Effect, Input};
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};

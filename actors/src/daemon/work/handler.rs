@@ -79,8 +79,6 @@ pub struct WorkHandler {
     listening: Option<Listening>,
     /// Notifies the shutdown that the last session has ended.
     stopping: Option<oneshot::Sender<()>>,
-    /// Whether the daemon shuts down as soon as it has drained.
-    leaving: bool,
     effects: Vec<Effect>,
     watch: DeathWatch<DaemonEvent>,
 }
@@ -167,7 +165,6 @@ impl WorkHandler {
             load,
             listening: Some(listening),
             stopping: None,
-            leaving: false,
             effects: Vec::new(),
             watch,
         }
@@ -280,6 +277,7 @@ impl CoreActor for WorkHandler {
                 self.tell_session(link, session::Input::Refuse(KEY_NOT_TRUSTED.into()));
             }
             Effect::StopSession(reason) => self.tell_sessions(|| session::Input::Stop(reason.clone())),
+            Effect::Drained => self.watch.send(DaemonEvent::Asked),
             Effect::Load(client_load) => self.load.do_send(client_load),
         }
     }
@@ -360,9 +358,6 @@ impl Handler<SessionEvent> for WorkHandler {
                     // The shutdown may no longer be waiting.
                     let _ = stopping.send(());
                 }
-                if self.leaving && self.serving.is_empty() {
-                    self.watch.send(DaemonEvent::Asked);
-                }
                 self.input(Input::SessionEnded(link), context);
             }
         }
@@ -408,7 +403,7 @@ impl Handler<Drain> for WorkHandler {
     type Result = bool;
 
     fn handle(&mut self, Drain(on): Drain, context: &mut Self::Context) -> bool {
-        if self.leaving {
+        if self.queue.is_leaving() {
             return on;
         }
         log::info!(target: "work", "{}", if on { "draining" } else { "taking tests again" });
@@ -421,10 +416,8 @@ impl Handler<DrainAndEnd> for WorkHandler {
     type Result = Option<Duration>;
 
     fn handle(&mut self, _: DrainAndEnd, context: &mut Self::Context) -> Self::Result {
-        self.leaving = true;
-        self.input(Input::Drain(true), context);
+        self.input(Input::Leave, context);
         if self.serving.is_empty() {
-            self.watch.send(DaemonEvent::Asked);
             return None;
         }
         let limit = self.deps.settings.drain;

@@ -49,15 +49,16 @@ mod mishaps;
 mod pace;
 mod patience;
 mod permit_line;
-mod queue;
+pub mod queue;
 mod referrals;
-mod session;
+pub mod session;
 #[cfg(test)]
 mod session_tests;
 mod settings;
-mod sharing;
+pub mod sharing;
 mod upkeep;
 
+pub use admission::AdmissionPolicy;
 pub use fetch::Dialler;
 pub use handler::{
     ClaimPermits, Claimed, CountClients, Drain, DrainAndEnd, StopWork, WorkDependencies, WorkHandler,

@@ -58,6 +58,8 @@ pub enum Input {
     Distrusted(Fingerprint),
     /// Whether this machine drains. Meanwhile it is nobody's turn.
     Drain(bool),
+    /// Drain for good, because the daemon is to end.
+    Leave,
     /// Stop serving clients. The reason is shown to users at the other ends.
     Stop(String),
 }
@@ -107,6 +109,8 @@ pub enum Effect {
     RefuseSession(LinkId),
     /// End all sessions: this daemon ends, for this reason.
     StopSession(String),
+    /// No session is left after [`Input::Leave`]: the daemon may end.
+    Drained,
     /// The load that clients put on this machine has changed.
     Load(ClientLoad),
 }
@@ -124,6 +128,7 @@ pub struct ClientQueue {
     client_load: ClientLoad,
     stopped: bool,
     draining: bool,
+    leaving: bool,
 }
 
 #[derive(Debug)]
@@ -154,6 +159,11 @@ impl ClientQueue {
     pub fn clients(&self) -> u16 {
         let clients = self.waiting.len() + self.serving.len();
         u16::try_from(clients).unwrap_or(u16::MAX)
+    }
+
+    /// Whether the daemon ends as soon as it has drained. Draining can then not be turned off.
+    pub fn is_leaving(&self) -> bool {
+        self.leaving
     }
 
     /// Handles one input and appends the resulting effects to `effects`, in the order in which they must be performed.
@@ -188,6 +198,7 @@ impl ClientQueue {
             Input::SessionEnded(link) => {
                 self.serving.retain(|serving| serving.link != link);
                 self.next(effects);
+                self.report_drained(effects);
             }
             Input::Running { link, running } => {
                 if let Some(serving) = self.served(link) {
@@ -196,6 +207,12 @@ impl ClientQueue {
                 }
             }
             Input::Distrusted(key) => self.distrusted(key, effects),
+            Input::Leave => {
+                self.handle(Input::Drain(true), effects);
+                self.leaving = true;
+                self.report_drained(effects);
+            }
+            Input::Drain(_) if self.leaving => {}
             Input::Drain(on) => {
                 self.draining = on;
                 effects.push(Effect::Drain(on));
@@ -212,6 +229,12 @@ impl ClientQueue {
                     effects.push(Effect::StopSession(reason));
                 }
             }
+        }
+    }
+
+    fn report_drained(&self, effects: &mut Vec<Effect>) {
+        if self.leaving && self.serving.is_empty() {
+            effects.push(Effect::Drained);
         }
     }
 

@@ -64,7 +64,7 @@ impl Bench {
                     assert!(self.session.is_some());
                     self.session_ends = true;
                 }
-                Effect::TellDraining(_) | Effect::Drain(_) => {}
+                Effect::TellDraining(_) | Effect::Drain(_) | Effect::Drained => {}
                 Effect::Load(client_load) => self.load = *client_load,
             }
         }
@@ -267,4 +267,16 @@ fn key_of(link: LinkId) -> Fingerprint {
     match link {
         LinkId::Accepted(number) | LinkId::Dialled(number) => key(number),
     }
+}
+
+#[test]
+fn a_daemon_that_leaves_ends_after_its_last_session_and_begins_no_other() {
+    assert!(Bench::serial().take(Input::Leave).contains(&Effect::Drained));
+    let mut bench = Bench::serial();
+    bench.arrive(0);
+    bench.arrive(1);
+    assert!(!bench.take(Input::Leave).contains(&Effect::Drained));
+    assert_eq!(bench.take(Input::Drain(false)), []);
+    assert!(bench.take(Input::SessionEnded(link(0))).contains(&Effect::Drained));
+    assert_eq!(bench.begun, [link(0)]);
 }

@@ -114,6 +114,17 @@ pub enum LinkFeedback {
     Wanted(Fingerprint),
 }
 
+impl From<LinkFeedback> for Input {
+    fn from(feedback: LinkFeedback) -> Self {
+        match feedback {
+            LinkFeedback::Linked(fingerprint) => Self::Linked(fingerprint),
+            LinkFeedback::DialFailed { fingerprint, hopeless } => Self::DialFailed { fingerprint, hopeless },
+            LinkFeedback::LinkLost(fingerprint) => Self::LinkLost(fingerprint),
+            LinkFeedback::Wanted(fingerprint) => Self::Wanted(fingerprint),
+        }
+    }
+}
+
 /// From now on, announcements are also sent to this UDP address by unicast.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
@@ -331,13 +342,7 @@ impl Handler<LinkFeedback> for Discovery {
     type Result = ();
 
     fn handle(&mut self, notify: LinkFeedback, context: &mut Self::Context) {
-        let input = match notify {
-            LinkFeedback::Linked(fingerprint) => Input::Linked(fingerprint),
-            LinkFeedback::DialFailed { fingerprint, hopeless } => Input::DialFailed { fingerprint, hopeless },
-            LinkFeedback::LinkLost(fingerprint) => Input::LinkLost(fingerprint),
-            LinkFeedback::Wanted(fingerprint) => Input::Wanted(fingerprint),
-        };
-        self.input(input, context);
+        self.input(notify.into(), context);
     }
 }
 

@@ -400,12 +400,7 @@ impl<M: WireMessage> Link<M> {
 
     /// Whether the peer may still send. Trust is checked in the handshake, and may have been withdrawn since.
     fn may_still_speak(&self) -> bool {
-        let Some((_, peer, _)) = self.secured else { return false };
-        match self.admission.allowance(peer) {
-            Some(Allowance::Full) => true,
-            Some(Allowance::OneMessage) => self.allowance == Allowance::OneMessage,
-            None => false,
-        }
+        self.secured.is_some_and(|(_, peer, _)| self.admission.still_allows(peer, self.allowance))
     }
 }
 

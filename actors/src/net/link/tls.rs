@@ -49,6 +49,11 @@ impl Admission {
             Self::TrustedKeys(_) => None,
         }
     }
+
+    /// Whether a link of this key may go on with the allowance that it got in the handshake.
+    pub fn still_allows(&self, key: Fingerprint, granted: Allowance) -> bool {
+        self.allowance(key).is_some_and(|now| now == Allowance::Full || now == granted)
+    }
 }
 
 /// The TLS configuration of both ends, for one identity and one admission rule. Cheap to clone.

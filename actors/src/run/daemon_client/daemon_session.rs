@@ -156,14 +156,15 @@ impl DaemonSession {
 
 /// The peers as the daemon listed them last.
 #[derive(Debug)]
-struct KnownPeers {
+pub struct KnownPeers {
     /// The name of each trusted peer, and the names of those through which it is trusted.
     trusted: BTreeMap<Fingerprint, (String, Vec<Fingerprint>)>,
     usable: BTreeMap<Fingerprint, Target>,
 }
 
 impl KnownPeers {
-    fn new(peers: &[PeerView]) -> Self {
+    /// Starts with this list.
+    pub fn new(peers: &[PeerView]) -> Self {
         let is_trusted = |peer: &&PeerView| !peer.chain.is_empty() && !peer.barred;
         let names = PeerNames::of(peers);
         let usable = |peer: &PeerView| Some((peer.fingerprint, Target::reported(peer, &names)?));
@@ -178,7 +179,7 @@ impl KnownPeers {
     }
 
     /// Returns what has changed since the last call.
-    fn changes(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
+    pub fn changes(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
         let before = std::mem::replace(self, Self::new(peers));
         let lost = before.trusted.keys().filter(|key| !self.trusted.contains_key(key)).map(|key| {
             let is_barred = peers.iter().any(|peer| peer.fingerprint == *key && peer.barred);

@@ -9,4 +9,4 @@ mod client;
 mod daemon_session;
 
 pub use client::{AskError, Client, ConnectError};
-pub use daemon_session::{DaemonSession, PeerChange};
+pub use daemon_session::{DaemonSession, KnownPeers, PeerChange};

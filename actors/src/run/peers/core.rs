@@ -39,7 +39,7 @@ pub(super) const MOST_DEAD_JOBS: u32 = 200;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
-pub(super) enum Input {
+pub enum Input {
     /// The inputs are known: use these peers, the first ones first.
     Begin(Vec<Target>),
     /// The remaining tests are worth this many peers besides those that have joined. Due regularly while
@@ -99,7 +99,7 @@ pub(super) enum Input {
 
 /// The effects that the actor performs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
+pub enum Effect {
     /// Start a proxy for this peer.
     Dial {
         /// The peer's number.
@@ -193,7 +193,7 @@ struct ProxyEnd {
 
 /// The peers of one run.
 #[derive(Debug)]
-pub(super) struct Core {
+pub struct Core {
     peers: Vec<RunPeer>,
     /// True if only peers run tests.
     alone: bool,
@@ -216,7 +216,7 @@ pub(super) struct Core {
 impl Core {
     /// Creates the core. `alone` is true if no tests run on this machine; the run then ends `wait` after its last peer
     /// has left.
-    pub(super) fn new(alone: bool, wait: Duration) -> Self {
+    pub fn new(alone: bool, wait: Duration) -> Self {
         Self {
             peers: Vec::new(),
             alone,
@@ -232,7 +232,7 @@ impl Core {
     }
 
     /// Handles one input and appends the resulting effects to `effects`, which must be performed in that order.
-    pub(super) fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
+    pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         if self.over {
             return;
         }
@@ -306,17 +306,17 @@ impl Core {
     }
 
     /// Returns the peer's name.
-    pub(super) fn name(&self, peer: usize) -> Option<&str> {
+    pub fn name(&self, peer: usize) -> Option<&str> {
         self.peers.get(peer).map(|peer| peer.target.name.as_str())
     }
 
     /// Whether a peer with this key belongs to the run.
-    pub(super) fn knows(&self, key: Option<Fingerprint>) -> bool {
+    pub fn knows(&self, key: Option<Fingerprint>) -> bool {
         self.peers.iter().any(|peer| peer.target.key == key)
     }
 
     /// Returns the peer's key, once it is known.
-    pub(super) fn key(&self, peer: usize) -> Option<Fingerprint> {
+    pub fn key(&self, peer: usize) -> Option<Fingerprint> {
         self.peers.get(peer)?.target.key
     }
 

@@ -3,8 +3,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `core` | when each peer is dialled, and what is reported of it: a state machine without a clock or an actor |
-//! | `actor` | [`Peers`], the actor around the core: finds the inputs, starts proxies, keeps timers |
-//! | `nobody` | [`Nobody`], the executor of a machine that runs no tests |
+//! | `actor` | `Peers`, the actor around the core: finds the inputs, starts proxies, keeps timers |
+//! | `nobody` | `Nobody`, the executor of a machine that runs no tests |
 
 mod actor;
 mod core;
@@ -13,4 +13,5 @@ mod core_tests;
 mod nobody;
 
 pub(super) use actor::{Peers, StopPeers};
+pub use core::{Core, Effect, Input};
 pub(super) use nobody::Nobody;

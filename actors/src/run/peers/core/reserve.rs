@@ -10,7 +10,7 @@ const MOST_AT_ONCE: usize = 24;
 
 impl Core {
     /// Whether any peer has not been dialled yet.
-    pub(in crate::run) fn has_reserve(&self) -> bool {
+    pub fn has_reserve(&self) -> bool {
         !self.over && self.in_state(PeerState::Reserve).next().is_some()
     }
 
