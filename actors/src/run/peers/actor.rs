@@ -255,6 +255,7 @@ impl Peers {
                 self.aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(PeerNews { peer, part })));
             }
             Effect::Notice(text) => self.aggregator.do_send(AggregatorMsg::notice(text)),
+            Effect::Candidates(candidates) => self.scheduler.do_send(candidates),
             Effect::NoneLeft { reason } => {
                 if let Some(executor) = self.idle_local_executor {
                     self.scheduler

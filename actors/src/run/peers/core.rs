@@ -20,6 +20,7 @@ use flotilla_messages::amount::bytes;
 use flotilla_messages::{Fingerprint, PeerPart};
 
 use crate::run::proxy::Target;
+use crate::run::scheduler::Candidates;
 
 /// The first pause before a peer is dialled again; each further one is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -139,6 +140,8 @@ pub enum Effect {
     },
     /// Show a notice to the user.
     Notice(String),
+    /// Tell the scheduler how many peers are not given up. Only if nothing else runs tests.
+    Candidates(Candidates),
     /// No peer is left, and nothing else runs tests. Sent once.
     NoneLeft {
         /// Why no peer can be used.
@@ -209,6 +212,8 @@ pub struct Core {
     reasons: Vec<String>,
     /// Whether the user was told that some peers are not needed.
     reserve_told: bool,
+    /// As last reported by [`Effect::Candidates`].
+    candidates: usize,
     none_left: bool,
     over: bool,
 }
@@ -226,6 +231,7 @@ impl Core {
             answering: BTreeSet::new(),
             reasons: Vec::new(),
             reserve_told: false,
+            candidates: 0,
             none_left: false,
             over: false,
         }
@@ -245,7 +251,10 @@ impl Core {
             Input::Wanted(peers) => self.wanted(peers, effects),
             // Without any peer left, the run ends.
             Input::Usable(_) if self.none_left => {}
-            Input::Usable(target) => self.usable(target, effects),
+            Input::Usable(target) => {
+                self.usable(target, effects);
+                self.look_whether_any_is_left(effects);
+            }
             Input::Unusable(why) => {
                 if !self.alone {
                     effects.push(Effect::Notice(format!("all tests run on this machine: {why}")));
@@ -473,9 +482,15 @@ impl Core {
     }
 
     fn look_whether_any_is_left(&mut self, effects: &mut Vec<Effect>) {
+        if !self.alone {
+            return;
+        }
         let is_out = |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
-        let none = self.peers.iter().all(is_out);
-        if none && self.alone && !std::mem::replace(&mut self.none_left, true) {
+        let peers = self.peers.iter().filter(|peer| !is_out(peer)).count();
+        if peers > 0 && std::mem::replace(&mut self.candidates, peers) != peers {
+            effects.push(Effect::Candidates(Candidates { peers, wait: self.wait }));
+        }
+        if peers == 0 && !std::mem::replace(&mut self.none_left, true) {
             let reasons = match self.reasons.as_slice() {
                 [] => "there are no peers".to_owned(),
                 reasons => reasons.join("; "),

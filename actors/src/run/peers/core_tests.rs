@@ -8,6 +8,7 @@ use proptest::prelude::*;
 
 use super::core::*;
 use crate::run::proxy::Target;
+use crate::run::scheduler::Candidates;
 
 const KEY: Fingerprint = Fingerprint([7; 32]);
 const WAIT: Duration = Duration::from_secs(100);
@@ -28,7 +29,11 @@ impl World {
         let bob = target("bob", 1, key);
         let effects = world.handle(Input::Begin(vec![bob.clone()]));
         let asked = Effect::Part { peer: "bob".into(), part: PeerPart::Asked };
-        assert_eq!(effects, [Effect::Dial { peer: 0, target: bob }, asked]);
+        assert_eq!(effects[..2], [Effect::Dial { peer: 0, target: bob }, asked]);
+        assert_eq!(
+            effects[2..],
+            *alone.then_some(Effect::Candidates(Candidates { peers: 1, wait: WAIT })).as_slice()
+        );
         world
     }
 
@@ -366,6 +371,17 @@ impl Model {
                 Effect::NoneLeft { .. } => {
                     assert!(self.alone && !std::mem::replace(&mut self.none_left, true));
                     assert!(self.all_are_out(), "some are left");
+                }
+                Effect::Candidates(Candidates { peers, .. }) => {
+                    assert!(
+                        self.alone
+                            && peers
+                                >= self
+                                    .peers
+                                    .values()
+                                    .filter(|is| !matches!(is, Is::Gone | Is::Dismissed))
+                                    .count()
+                    );
                 }
                 Effect::Unresponsive { .. } | Effect::Part { .. } | Effect::Notice(_) => {}
             }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use actix::{Actor, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
 use flotilla_messages::{Cases, EventKind, Place, StopReason};
 
+use super::absences::Candidates;
 use super::case_reader::CaseReader;
 use super::core::Core;
 use super::effect::{CaseRead, Effect, Input};
@@ -269,6 +270,14 @@ impl Handler<ExecutorEvent> for Scheduler {
 
     fn handle(&mut self, from_executor: ExecutorEvent, _: &mut Self::Context) {
         self.handle(Input::Executor(from_executor));
+    }
+}
+
+impl Handler<Candidates> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, candidates: Candidates, _: &mut Self::Context) {
+        self.handle(Input::Candidates(candidates));
     }
 }
 

@@ -26,6 +26,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::{CaseId, EventKind, StopReason, Times};
 
+use super::absences::Absences;
 use super::confirmations::Confirmations;
 use super::effect::{Effect, Input};
 use super::ending::Ending;
@@ -57,6 +58,7 @@ pub struct Core {
     confirmations: Confirmations,
     reruns: RerunQueue,
     refusals: Refusals,
+    absences: Absences,
     strikes: Strikes,
     failures: Failures,
     unrun: UnrunVerdicts,
@@ -88,6 +90,7 @@ impl Core {
             confirmations: Confirmations::new(confirm_failures),
             reruns: RerunQueue::default(),
             refusals: Refusals::default(),
+            absences: Absences::default(),
             strikes: Strikes::default(),
             failures: Failures::default(),
             unrun: UnrunVerdicts::default(),
@@ -146,7 +149,7 @@ impl Core {
             }
             Input::Found(entries) => (None, entries.len()),
             Input::Tick | Input::AllFound => (None, usize::MAX),
-            Input::Rated { .. } | Input::CaseRead(_) | Input::Stop { .. } => (None, 1),
+            Input::Rated { .. } | Input::Candidates(_) | Input::CaseRead(_) | Input::Stop { .. } => (None, 1),
         };
         self.apply(now, input, effects);
         self.stop_at_limit(now, effects);
@@ -203,7 +206,7 @@ impl Core {
         if look_for_late {
             self.give_up_holders(now, effects);
         }
-        self.give_up_refused(effects);
+        self.give_up_refused(now, effects);
     }
 
     fn apply(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
@@ -240,6 +243,7 @@ impl Core {
             Input::Executor(ExecutorEvent { executor, kind }) => {
                 self.executor_reports(now, executor, kind, effects);
             }
+            Input::Candidates(candidates) => self.absences.set(now, candidates),
             Input::CaseRead(read) => self.case_read(read, effects),
             Input::Tick => {}
             Input::Stop { reason, kill } => self.stop(now, reason, kill, effects),

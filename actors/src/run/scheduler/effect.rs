@@ -3,6 +3,7 @@
 use actix::Message;
 use flotilla_messages::{CaseId, Entry, EventKind, Place, StopReason, TestCase, Unrunnable};
 
+use super::absences::Candidates;
 use crate::execution::executor::{ExecutorEvent, ExecutorId, Lease, LeaseId};
 use crate::run::aggregator::AggregatorMsg;
 
@@ -44,6 +45,8 @@ pub enum Input {
         /// Number of tests that it finished while one job slot of this machine finished 1000.
         permille: u32,
     },
+    /// The number of peers that may run tests has changed.
+    Candidates(Candidates),
     /// An event from an executor.
     Executor(ExecutorEvent),
     /// The case of a test with a pending verdict was read.

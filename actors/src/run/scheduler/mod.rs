@@ -23,6 +23,7 @@
 //! | `confirmations` | results that are being confirmed, and how reliable they show each peer to be |
 //! | `reruns` | the tests that run again |
 //! | `refusals` | which executors were unable to run which tests |
+//! | `absences` | peers that are away, and may yet run those tests |
 //! | `unrun_verdicts` | verdicts without an executor's result that wait for their test cases |
 //! | `strikes` | tests that were running when executors died |
 //! | `failures` | how many tests have failed, and whether that ends the run |
@@ -34,6 +35,7 @@
 //! | `lister` | the thread on which tests are found |
 //! | `case_reader` | the thread that reads test cases for verdicts that no executor gives |
 
+mod absences;
 mod actor;
 mod case_reader;
 mod confirmations;
@@ -61,6 +63,7 @@ mod sweeps;
 mod table;
 mod unrun_verdicts;
 
+pub use absences::Candidates;
 pub use actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop};
 pub use core::Core;
 pub use effect::{CaseRead, Effect, Input, ReadCase};

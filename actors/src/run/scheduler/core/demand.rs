@@ -19,6 +19,10 @@ impl Core {
         if self.is_ending() {
             return None;
         }
+        if self.table.waiting() == 0 && self.refusals.first(|index| self.is_refused_by_all(index)).is_some() {
+            // Another peer may be able to run that test: twice as many try it each time.
+            return Some(self.executors.len());
+        }
         // Tests that take longer than expected show it before they end.
         let (typical, at_least) = (self.typical.seconds(), self.median_running_time(now));
         let (mut slots, mut heavy_slots) = (0.0, 0.0);

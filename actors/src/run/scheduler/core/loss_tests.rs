@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::execution::executor::Death;
+use crate::run::scheduler::Candidates;
 
 /// A run whose peers start every test at once. This machine has no credit at first.
 struct Room {
@@ -149,6 +150,31 @@ fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
     room.handle(unable(peers[1], 2));
     assert_eq!(errors(&room.effects), [(1, "no peer can run it: ada: no memory; bob: no memory".into())]);
     assert!(room.core.over);
+}
+
+/// Regression: the test was given up at once, although the peer that can run it was only restarting.
+#[test]
+fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
+    let candidates = |peers| Input::Candidates(Candidates { peers, wait: Duration::from_secs(60) });
+    let waiting = || {
+        let mut room = Room::new(&[1]);
+        room.handle(candidates(2));
+        let ada = room.join("ada", 1);
+        room.wait(100);
+        room.lose(ada, None);
+        let bob = room.join("bob", 1);
+        room.handle(unable(bob, 2));
+        room.wait(59);
+        assert!(!room.core.over && room.core.peers_wanted(room.now) > Some(0));
+        room
+    };
+    let (mut back, mut late, mut given_up) = (waiting(), waiting(), waiting());
+    let ada = back.join("ada", 1);
+    back.pass(ada);
+    late.wait(1);
+    given_up.handle(candidates(1));
+    let ends = [back, late, given_up].map(|room| (room.core.over, errors(&room.effects).len()));
+    assert_eq!(ends, [(true, 0), (true, 1), (true, 1)]);
 }
 
 /// Regression: a flaky test failed, because another test had killed the job of its rerun twice.

@@ -56,6 +56,7 @@ impl Core {
         effects: &mut Vec<Effect>,
     ) {
         let (Some(gone), had) = self.remove(executor) else { return };
+        self.absences.begin(now);
         if let Some(death) = death {
             let (place, running) = (&gone.place, running(&gone, &had));
             self.strikes.add(now, Incident { death, place, reason, running, isolated: gone.isolated });

@@ -1,6 +1,8 @@
 //! Tests that an executor cannot run. Another executor tries, and a test that no peer can run is an infrastructure
 //! error.
 
+use std::time::Instant;
+
 use flotilla_messages::{Place, Why};
 
 use super::Core;
@@ -82,21 +84,28 @@ impl Core {
         self.refusals.has(index, executor) || self.is_kept_from(executor, index)
     }
 
-    /// Gives up the tests that all peers were unable to run, once nothing else is left. Until then, another executor
-    /// may join.
-    pub(super) fn give_up_refused(&mut self, effects: &mut Vec<Effect>) {
+    /// Whether only peers run tests, and all that have joined were unable to run this one.
+    pub(super) fn is_refused_by_all(&self, index: Index) -> bool {
+        let mut peers = self.executors.iter().filter(|(_, executor)| !executor.is_local()).peekable();
+        !self.executors.has_local()
+            && peers.peek().is_some()
+            && peers.all(|(peer, _)| self.refusals.has(index, peer))
+    }
+
+    /// Gives up the tests that all peers were unable to run, once nothing else is left and no other peer is awaited.
+    pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let busy =
             !self.all_found || self.table.waiting() > 0 || self.leases.live() > 0 || self.any_is_checked();
         if busy || self.executors.is_empty() {
             return;
         }
+        let is_awaited =
+            self.absences.is_any_awaited(now, self.executors.len() - self.executors.local().count());
         for index in self.refusals.take_waiting() {
             if self.give_up_suspect(index, effects) {
                 continue;
             }
-            let mut peers = self.executors.iter().filter(|(_, executor)| !executor.is_local()).peekable();
-            let all_tried = peers.peek().is_some() && peers.all(|(peer, _)| self.refusals.has(index, peer));
-            if all_tried && !self.executors.has_local() {
+            if !is_awaited && self.is_refused_by_all(index) {
                 let reasons: Vec<&str> = self.refusals.reasons(index).map(|(_, reason)| reason).collect();
                 effects.push(self.given_up(index, format!("no peer can run it: {}", reasons.join("; "))));
             } else {
