@@ -208,6 +208,8 @@ pub struct Core {
     deserted: Option<Instant>,
     /// Connected peers that are busy or drain. The run waits for them, and so keeps dialling the others.
     answering: BTreeSet<usize>,
+    /// Keys that have lost their trust, and have not been usable since.
+    distrusted: BTreeSet<Fingerprint>,
     /// Why peers are not used, one reason per peer.
     reasons: Vec<String>,
     /// Whether the user was told that some peers are not needed.
@@ -229,6 +231,7 @@ impl Core {
             here: 0,
             deserted: None,
             answering: BTreeSet::new(),
+            distrusted: BTreeSet::new(),
             reasons: Vec::new(),
             reserve_told: false,
             candidates: 0,
@@ -349,6 +352,7 @@ impl Core {
     }
 
     fn usable(&mut self, target: Target, effects: &mut Vec<Effect>) {
+        self.distrusted.retain(|key| Some(*key) != target.key);
         let known = self.peers.iter().position(|peer| peer.target.key == target.key);
         let Some((number, peer)) = known.and_then(|at| Some((at, self.peers.get_mut(at)?))) else {
             self.add(target);
@@ -420,6 +424,8 @@ impl Core {
             self.deserted.filter(|_| has_nobody).map(|then| self.wait.saturating_sub(since(then)));
         let Some(peer) = self.peers.get_mut(number) else { return };
         let (name, key) = (peer.target.name.clone(), peer.target.key);
+        // The proxy may have ended before it learnt of that.
+        let again = again && !key.is_some_and(|key| self.distrusted.contains(&key));
         if let (true, Some(key)) = (again, key) {
             effects.push(Effect::Unresponsive { key, reason: reason.clone() });
         }
@@ -466,6 +472,7 @@ impl Core {
     }
 
     fn distrusted(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
+        self.distrusted.insert(key);
         for (number, peer) in self.peers.iter_mut().enumerate() {
             match peer.state {
                 // The proxy knows which key it has seen, and compares it.

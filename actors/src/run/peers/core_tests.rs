@@ -249,10 +249,21 @@ fn a_key_that_lost_its_trust_is_not_dialled_again() {
     let mut world = World::new(true, None);
     let distrusted = || Input::Distrusted { key: KEY, reason: "revoked".into() };
     let distrust = Effect::Distrust { peer: 0, key: KEY, reason: "revoked".into() };
-    assert_eq!(world.handle(distrusted()), [distrust]);
+    assert_eq!(World::new(true, None).handle(distrusted()), [distrust]);
     world.over(Some(KEY), false, true);
     assert!(matches!(world.handle(distrusted())[..], [Effect::NoneLeft { .. }]));
     assert_eq!(world.handle(Input::PauseOver(0)), []);
+}
+
+/// Regression: the peer was dialled again with the key that it had shown, and its results counted.
+#[test]
+fn a_key_that_loses_its_trust_while_its_proxy_ends_is_not_dialled_until_it_is_usable() {
+    let mut world = World::new(false, Some(KEY));
+    world.join();
+    world.handle(Input::Distrusted { key: KEY, reason: "revoked".into() });
+    assert_eq!(pauses(&world.over(Some(KEY), true, true)), []);
+    assert_eq!(dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))), 1);
+    assert_eq!(pauses(&world.over(Some(KEY), false, true)), [500]);
 }
 
 /// Regression: a peer that restarted while a run began was never used.
