@@ -86,7 +86,7 @@ pub enum Input {
         /// The remaining lifetime of the link.
         time: Duration,
     },
-    /// Close the link from this end: before the peer's Hello it is refused, afterwards Bye is sent.
+    /// Close the link from this end; with Bye if it is up.
     Close(String),
     /// The link broke, so that neither a refusal nor Bye can be sent: cut, crowded, or a protocol violation.
     Broke(End),
@@ -228,7 +228,8 @@ impl Core {
                     effects,
                 );
             }
-            Input::Close(reason) => self.refuse(reason, effects),
+            // No refusal is sent here or below: a peer that has our Hello is up, and would take it for a violation.
+            Input::Close(reason) => self.end(End::Closed(reason), effects),
             Input::Broke(end) | Input::Unsecured(end) => self.end(end, effects),
             Input::Heartbeat | Input::Message | Input::Bye(_) => {
                 self.violated("it came before Hello", effects);
@@ -240,7 +241,7 @@ impl Core {
             | Input::Allow { .. }
             | Input::Secured(_) => {
                 if now >= until {
-                    self.refuse_as("no Hello in time", End::Late(Stage::Hello), effects);
+                    self.end(End::Late(Stage::Hello), effects);
                 }
             }
         }
@@ -257,7 +258,8 @@ impl Core {
             // Both ends detect this by themselves. The text is for a peer that reaches another conclusion.
             let reason_sent =
                 format!("no common protocol version: {} here, {} there", self.versions, hello.versions);
-            return self.refuse_as(&reason_sent, End::RefusedByUs { reason }, effects);
+            effects.push(Effect::SendRefused(Refused { reason: reason_sent, their_version: self.versions }));
+            return self.end(End::RefusedByUs { reason }, effects);
         };
         let stranger = (allowance == Allowance::OneMessage).then_some((now + self.timing.stranger, 1));
         self.state =
@@ -329,17 +331,6 @@ impl Core {
     fn bye(&mut self, reason: &str, effects: &mut Vec<Effect>) {
         effects.push(Effect::SendBye(reason.to_owned()));
         self.end(End::Closed(reason.to_owned()), effects);
-    }
-
-    fn refuse(&mut self, reason: String, effects: &mut Vec<Effect>) {
-        let reason_sent = reason.clone();
-        self.refuse_as(&reason_sent, End::RefusedByUs { reason }, effects);
-    }
-
-    fn refuse_as(&mut self, reason_sent: &str, end: End, effects: &mut Vec<Effect>) {
-        let refused = Refused { reason: reason_sent.to_owned(), their_version: self.versions };
-        effects.push(Effect::SendRefused(refused));
-        self.end(end, effects);
     }
 
     fn violated(&mut self, how: &str, effects: &mut Vec<Effect>) {

@@ -74,6 +74,18 @@ fn the_handshake_and_hello_have_five_seconds_each() {
     assert_eq!(effects.last(), Some(&Effect::Ended(End::Late(Stage::Hello))));
 }
 
+/// Regression: after five seconds of packet loss, a run gave an honest peer up for violating the protocol.
+#[test]
+fn no_refusal_follows_a_hello_that_the_peer_can_accept() {
+    for (input, end) in
+        [(Input::Time, End::Late(Stage::Hello)), (Input::Close("done".into()), End::Closed("done".into()))]
+    {
+        let mut life = Life::new();
+        life.at(0.0, Input::Secured(Allowance::Full));
+        assert_eq!(life.at(5.0, input), ended(end));
+    }
+}
+
 #[test]
 fn incompatible_versions_are_refused_with_both_ranges() {
     let mut life = Life::new();
