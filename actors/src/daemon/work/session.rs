@@ -491,7 +491,8 @@ impl Session {
             let what = match self.state {
                 SessionState::Asked => "no work packet was received",
                 SessionState::Receiving => "no blobs were received",
-                _ => "nothing was assigned while others waited",
+                // No refusal: the client may need this machine later, so it should queue again.
+                _ => return self.close("nothing was assigned while others waited".into(), effects),
             };
             self.refuse(format!("{what} in time"), effects);
         }

@@ -413,7 +413,9 @@ fn an_idle_client_times_out() {
     assert_eq!(bench.pass(10 * patience.idle), [], "it has a lease");
     bench.input(passed(1));
     bench.pass(NEWS_WAIT);
-    assert!(refused(&bench.pass(patience.idle)).contains("others"));
+    // Regression: it was refused, and so had no peer left when its other one was lost.
+    let reason = "nothing was assigned while others waited";
+    assert_eq!(bench.pass(patience.idle), [Effect::Close(reason.into()), Effect::Over(reason.into())]);
 }
 
 #[test]

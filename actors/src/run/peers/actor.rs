@@ -315,6 +315,7 @@ impl Handler<ProxyEvent> for Peers {
         | ProxyEvent::Caveat { executor, .. }
         | ProxyEvent::Notice { executor, .. }
         | ProxyEvent::Worked { executor }
+        | ProxyEvent::Unneeded { executor }
         | ProxyEvent::JobDied { executor }
         | ProxyEvent::Waits { executor, .. }
         | ProxyEvent::Service { executor, .. }
@@ -342,6 +343,7 @@ impl Handler<ProxyEvent> for Peers {
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name} {text}")));
             }
             ProxyEvent::JobDied { .. } => self.handle(Input::JobDied(peer), context),
+            ProxyEvent::Unneeded { .. } => self.handle(Input::Unneeded(peer), context),
             ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
             ProxyEvent::Joined { key, sent, after, .. } => {

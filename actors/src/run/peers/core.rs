@@ -61,6 +61,8 @@ pub enum Input {
     },
     /// This peer has sent its first result since it joined.
     Worked(usize),
+    /// The run has had no test for this peer since it joined, so that join was not fruitless.
+    Unneeded(usize),
     /// The job on this peer has died.
     JobDied(usize),
     /// This peer has sent news of itself, such as that it drains.
@@ -269,6 +271,11 @@ impl Core {
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
                     (peer.fruitless_joins, peer.dead_jobs) = (0, 0);
+                }
+            }
+            Input::Unneeded(peer) => {
+                if let Some(peer) = self.peers.get_mut(peer) {
+                    peer.fruitless_joins = peer.fruitless_joins.saturating_sub(1);
                 }
             }
             Input::JobDied(peer) => {

@@ -147,18 +147,18 @@ fn pauses_grow_until_a_peer_has_stayed() {
 
 #[test]
 fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
-    for (works, expected) in [(false, Some(MOST_FRUITLESS_JOINS)), (true, None)] {
+    for excuse in [None, Some(Input::Worked(0)), Some(Input::Unneeded(0))] {
         let mut world = World::new(true, Some(KEY));
         let last = (1..100).find(|_| {
             world.handle(Input::PauseOver(0));
             world.join();
-            if works {
-                world.handle(Input::Worked(0));
+            if let Some(excuse) = &excuse {
+                world.handle(excuse.clone());
             }
             world.now += STEADY;
             matches!(world.over(Some(KEY), true, true)[..], [.., Effect::NoneLeft { .. }])
         });
-        assert_eq!(last, expected);
+        assert_eq!(last, excuse.is_none().then_some(MOST_FRUITLESS_JOINS));
     }
 }
 

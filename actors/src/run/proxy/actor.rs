@@ -131,6 +131,11 @@ pub enum ProxyEvent {
         /// The executor number of the proxy.
         executor: ExecutorId,
     },
+    /// The run had no test for the peer. `Over` follows.
+    Unneeded {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+    },
     /// The peer's job host has died. `Over` follows.
     JobDied {
         /// The executor number of the proxy.
@@ -394,6 +399,7 @@ impl CoreActor for PeerProxy {
                 self.report_service(None);
                 self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor });
             }
+            Effect::Unneeded => self.job.owner.do_send(ProxyEvent::Unneeded { executor: self.executor }),
             Effect::Notice(text) => {
                 self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
             }

@@ -37,6 +37,9 @@ const ASSIGN_BYTES: usize = 512 << 10;
 /// length.
 const MOST_CASE: usize = 3 << 20;
 
+/// A peer that has offered credit for this many ticks, and has never got a lease, was not needed.
+const UNNEEDED_TICKS: u32 = 5;
+
 /// What a run accepts from a peer.
 #[derive(Clone, Copy, Debug)]
 pub struct PeerLimits {
@@ -107,6 +110,8 @@ pub enum Effect {
     Notice(String),
     /// The peer has sent its first result.
     Worked,
+    /// The run had no test for the peer, which is not the peer's fault. [`Effect::Over`] follows.
+    Unneeded,
     /// Report to the scheduler. Only after [`Effect::Join`].
     News(ExecutorEventKind),
     /// The proxy is over; no effect follows.
@@ -163,6 +168,8 @@ pub struct Core {
     has_credit: bool,
     /// Whether the peer has sent a result.
     worked: bool,
+    /// For how many ticks it has offered credit; `None` once it has got a lease.
+    unused_ticks: Option<u32>,
 }
 
 impl Core {
@@ -185,6 +192,7 @@ impl Core {
             stall: StallWatch::new(limits.timeout),
             has_credit: false,
             worked: false,
+            unused_ticks: Some(0),
         }
     }
 
@@ -238,6 +246,7 @@ impl Core {
     /// Gives the peer up if it has kept the run waiting for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
         effects.extend(self.share.tick().map(Effect::Notice));
+        self.unused_ticks = self.unused_ticks.map(|ticks| ticks + u32::from(self.has_credit));
         let mut has_tests = false;
         for out in self.leases.values() {
             if let Out::There { case, .. } = out {
@@ -366,6 +375,7 @@ impl Core {
         match self.state {
             ProxyState::Serving => {
                 self.leases.extend(leases.iter().map(|lease| (lease.id, Out::Making)));
+                self.unused_ticks = None;
                 effects.push(Effect::Make(leases));
             }
             // The scheduler has the `Lost` event, or will read it soon.
@@ -453,6 +463,9 @@ impl Core {
         self.leases.clear();
         if joined {
             effects.push(Effect::News(ExecutorEventKind::end(death, reason.clone())));
+        }
+        if self.unused_ticks >= Some(UNNEEDED_TICKS) {
+            effects.push(Effect::Unneeded);
         }
         effects.push(Effect::Over { reason: Some(reason), joined, again });
     }

@@ -95,6 +95,19 @@ impl Bench {
 }
 
 #[test]
+fn only_a_peer_that_waited_in_vain_for_its_first_lease_was_unneeded() {
+    for (ticks, leased, expected) in [(9, false, true), (1, false, false), (9, true, false)] {
+        let mut bench = Bench::serving();
+        (0..ticks).for_each(|_| _ = bench.take(Input::Tick));
+        if leased {
+            bench.give(1);
+        }
+        let last = bench.take(Input::Ended(End::ByeByPeer("idle".into())));
+        assert_eq!(matches!(last, [.., Effect::Unneeded, Effect::Over { .. }]), expected);
+    }
+}
+
+#[test]
 fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() {
     let share = |clients| {
         WorkMessage::Share(flotilla_messages::port::work::Share { clients, slots: 4, local_run: false })
