@@ -33,6 +33,8 @@ struct LiveLink {
     /// This end has closed the link; nothing more is sent over it.
     closing: bool,
     ping: PingState,
+    /// The last load that came over this link. The default is not sent.
+    load: Load,
 }
 
 /// Whether a link has answered since a daemon with another boot showed the same key.
@@ -113,6 +115,7 @@ impl Core {
                     stranger,
                     mutual: false,
                     suspected: false,
+                    load: Load::default(),
                     closing: false,
                     ping: PingState::Unasked,
                 };
@@ -259,6 +262,9 @@ impl Core {
             let reason = if self.replaced.contains(&key) { KEY_REPLACED } else { "key not trusted" };
             return self.end_link(link, reason, effects);
         }
+        if let StatusMessage::Load(load) = message {
+            live.load = load;
+        }
         if !live.mutual {
             live.mutual = true;
             self.became_mutual(link, key, effects);
@@ -392,6 +398,12 @@ impl Core {
         {
             // Work must not go to the host of the twin that has left.
             effects.push(Effect::Linked { key, address: left.address, hello: left.hello.clone() });
+        }
+        if let Some(ended) = live.as_ref().filter(|live| live.mutual)
+            && let Some((_, left)) = self.of(key).find(|(_, left)| left.mutual && left.load != ended.load)
+        {
+            // The last word may have been that of a daemon that drained before it restarted.
+            effects.push(Effect::Load { key, load: left.load });
         }
         let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
         let replaced = matches!(end, End::ByeByPeer(reason) if reason == KEY_REPLACED);

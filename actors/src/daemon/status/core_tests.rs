@@ -224,6 +224,18 @@ fn statements_go_to_those_who_are_named_and_questions_to_all_who_may_answer() {
     assert_eq!(one.input(Input::OwnLoad(load)), [], "said already");
 }
 
+/// Regression: a peer that had restarted was still listed as draining, and so no run used it.
+#[test]
+fn a_load_does_not_outlast_its_link() {
+    let mut one = One::new(true);
+    for (link, boot, draining) in [(LinkId::Accepted(2), 2, false), (THEIRS, 1, true)] {
+        one.up_as(link, 1, boot, Allowance::Full);
+        one.says(link, StatusMessage::Load(Load { draining, ..Load::default() }));
+    }
+    let effects = one.input(Input::Ended { link: THEIRS, end: End::Cut("reset".into()) });
+    assert!(effects.iter().any(|effect| matches!(effect, Effect::Load { load, .. } if !load.draining)));
+}
+
 #[test]
 fn a_busy_port_is_dialled_again_soon() {
     let mut one = One::new(true);
