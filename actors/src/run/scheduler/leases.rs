@@ -8,6 +8,9 @@ use flotilla_messages::TestGroup;
 use super::table::Index;
 use crate::execution::executor::{ExecutorId, LeaseId};
 
+/// More time than this between two ticks means that this process was stopped, for which no peer is to blame.
+const LONGEST_TICK: Duration = Duration::from_secs(2);
+
 /// A lease that its executor has not answered.
 pub(super) struct Leased {
     pub(super) index: Index,
@@ -22,8 +25,8 @@ pub(super) struct Leased {
     pub(super) live: bool,
     /// The test's group, which no other test may enter until this lease is answered.
     group: Option<TestGroup>,
-    /// Since when it is known that the lease is not live, if a group waits for its answer.
-    withdrawn: Option<Instant>,
+    /// If the lease is not live and a group waits for its answer: when that was last seen, and the wait until then.
+    withdrawn: Option<(Instant, Duration)>,
 }
 
 /// A lease that was live and no longer is.
@@ -92,8 +95,9 @@ impl Leases {
         let mut late = Vec::new();
         for lease in self.groups.values() {
             let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else { continue };
-            let since = *leased.withdrawn.get_or_insert(now);
-            if now.saturating_duration_since(since) >= patience {
+            let (seen, waited) = leased.withdrawn.get_or_insert((now, Duration::ZERO));
+            *waited += now.saturating_duration_since(std::mem::replace(seen, now)).min(LONGEST_TICK);
+            if *waited >= patience {
                 late.push(leased.executor);
             }
         }
@@ -249,7 +253,7 @@ mod tests {
         let (mut leases, now) = (Leases::default(), Instant::now());
         let group = TestGroup::named("db");
         let (lease, _) = leases.add(now, ALICE, 7, Some(group));
-        let patience = Duration::from_secs(5);
+        let patience = LONGEST_TICK;
         assert!(leases.not_given_back(now, Duration::ZERO).is_empty(), "it is live");
         leases.withdraw(lease);
         assert!(!leases.is_free(group) && leases.not_given_back(now, patience).is_empty());

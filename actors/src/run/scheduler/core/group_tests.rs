@@ -77,8 +77,11 @@ fn a_peer_that_does_not_end_a_late_test_is_given_up() {
     assert_eq!(at(&mut core, begun, 3, Input::Tick), []);
     let withdraw = Effect::Withdraw { executor: BOB, leases: vec![LeaseId(2)] };
     assert_eq!(at(&mut core, begun, 60, Input::Tick), [withdraw]);
-    assert_eq!(at(&mut core, begun, 70, Input::Tick), []);
-    let effects = at(&mut core, begun, 75, Input::Tick);
+    // Regression: the time in which the run was paused counted against the peer.
+    for second in 600..613 {
+        assert_eq!(at(&mut core, begun, second, Input::Tick), []);
+    }
+    let effects = at(&mut core, begun, 613, Input::Tick);
     assert_eq!(notices(&effects), ["bob gets no more tests: it does not end a test that was withdrawn"]);
-    assert_eq!(leases(&at(&mut core, begun, 76, Input::Tick)), [(3, 2, 2)]);
+    assert_eq!(leases(&at(&mut core, begun, 614, Input::Tick)), [(3, 2, 2)]);
 }
