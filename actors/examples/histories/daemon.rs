@@ -1,0 +1,316 @@
+//! The cores of a daemon, wired as their actors are: membership, registry, status and trust.
+
+use std::collections::BTreeMap;
+
+use flotilla_actors::daemon::registry::{self, Viewpoint, view};
+use flotilla_actors::daemon::status::{self, LinkReport};
+use flotilla_actors::daemon::work::queue;
+use flotilla_actors::net::discovery::OwnState;
+use flotilla_actors::net::link::{Admission, LinkId, SHUTTING_DOWN};
+use flotilla_actors::net::membership::{self, Destination, Way};
+use flotilla_actors::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
+use flotilla_messages::port::local::PeerView;
+use flotilla_messages::port::status::{STATUS_PORT, StatusMessage};
+use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::statement::SignedStatement;
+use flotilla_messages::wire::Hello;
+use flotilla_messages::{Datagram, DatagramKind, Presence};
+
+use crate::network::Listener;
+use crate::plan::{KEYS, MILLI, SECOND, address, key, machine_at};
+use crate::room::{Pid, Room, Timer, effects};
+use crate::step::{News, Socket, Step};
+use crate::work::WorkPort;
+
+pub struct Daemon {
+    pub pid: Pid,
+    pub trusted: TrustedKeys,
+    pub work: WorkPort,
+    hello: Hello,
+    membership: membership::Core,
+    timer: Timer,
+    sequence: u64,
+    registry: registry::Core,
+    status: status::Core,
+    links: BTreeMap<LinkId, Socket>,
+    trust: trust::Core,
+}
+
+/// Returns this machine's trust as it is on disk.
+pub fn stored_trust(room: &mut Room) -> trust::Core {
+    let own = KEYS[room.here].0.verifying_key();
+    let mut trust = trust::Core::new(own, trust::Policy::default(), room.machine().ledger.state.clone());
+    trust.compute_trusted(room.date());
+    trust
+}
+
+/// Passes on this machine's statement, if it has one.
+fn publish(room: &mut Room) {
+    let Some(statement) = room.machines[room.here].ledger.statement(key(room.here)).cloned() else { return };
+    room.post(Step::Status(status::Input::Order(TrustOrder::Own(statement.bytes().to_vec().into()))));
+    room.post(Step::Registry(registry::Input::Decision(Decision::Issued(statement.content().serial))));
+}
+
+impl Daemon {
+    pub fn boot(room: &mut Room, machine: usize) -> Self {
+        room.spawn(machine, None);
+        let (pid, own, jobs) = (room.pid, key(machine), room.plan.machines[machine].slots);
+        let hello = Hello { boot: Some(pid as u64), ..Hello::of_this_build(jobs.into()) };
+        let trust = stored_trust(room);
+        let trusted: TrustedKeys = trust.trusted().copied().collect();
+        room.machine().ledger.check(machine, &trusted);
+        room.machine().listener = Some(Listener { pid, trusted: trusted.clone(), hello: hello.clone() });
+        publish(room);
+        room.post(Step::Tick);
+        room.post(Step::Membership(membership::Input::Tick));
+        let settings = membership::Settings { own, static_peers: Vec::new(), capacity: KEYS.len() };
+        Self {
+            pid,
+            work: WorkPort::new(room, trusted.clone()),
+            membership: membership::Core::new(settings, room.now, room.dice.fork()),
+            timer: Timer::default(),
+            sequence: 0,
+            registry: registry::Core::new(hello.versions, OwnState { jobs, ..OwnState::default() }),
+            status: status::Core::new(own, hello.boot),
+            links: BTreeMap::new(),
+            hello,
+            trusted,
+            trust,
+        }
+    }
+
+    /// Returns what `peerd peers` lists, to a process on its machine.
+    pub fn peers(&self, room: &Room) -> Vec<PeerView> {
+        let from = Viewpoint { now: room.now, versions: self.hello.versions, own: key(room.here) };
+        let of = |standing: &Standing| {
+            view(standing.key, self.registry.table().get(&standing.key), Some(standing), from)
+        };
+        self.trust.standings(room.date()).iter().map(of).collect()
+    }
+
+    /// Sends all peers each statement that was ever signed, and one that was not.
+    pub fn spread_false_statements(&self, room: &mut Room) {
+        let mut all: Vec<Vec<u8>> =
+            room.statements.iter().map(|statement| statement.bytes().to_vec()).collect();
+        if let Some(forged) = all.last_mut() {
+            let at = room.dice.u32(..forged.len() as u32);
+            forged[at as usize] ^= 1;
+        }
+        for &socket in self.links.values() {
+            for bytes in &all {
+                room.send(socket, News::Status(StatusMessage::Statement(bytes.clone().into())));
+            }
+        }
+    }
+
+    pub fn step(&mut self, room: &mut Room, step: Step) {
+        match step {
+            Step::Link(socket, news) if room.endpoint(socket).port == STATUS_PORT => {
+                self.link(room, socket, news);
+            }
+            Step::Membership(input) => self.membership(room, input),
+            Step::MembershipTime if self.timer.rings(room.now) => {
+                self.membership(room, membership::Input::Tick);
+            }
+            Step::MembershipTime => {}
+            Step::Registry(input) => self.registry(room, input),
+            Step::Status(input) => self.status(room, input),
+            Step::Trust(input) => self.trust(room, input),
+            Step::Tick => {
+                self.trust(room, trust::Input::Tick);
+                self.registry(room, registry::Input::CheckAgain);
+                room.after(10 * SECOND, Step::Tick);
+            }
+            Step::Shutdown => {
+                room.machine().listener = None;
+                room.post(Step::Queue(queue::Input::Stop(SHUTTING_DOWN.into())));
+                self.membership(room, membership::Input::Stop);
+                self.links.values().for_each(|&socket| room.close(socket, SHUTTING_DOWN.into()));
+                room.after(100 * MILLI, Step::Exit);
+            }
+            other => self.work.step(room, other),
+        }
+    }
+
+    fn membership(&mut self, room: &mut Room, input: membership::Input) {
+        use membership::Effect::*;
+        for effect in effects(|out| self.membership.handle(room.now, input, out)) {
+            let input = match effect {
+                Send { to, kind, interval, .. } => {
+                    self.announce(room, to, kind, interval);
+                    continue;
+                }
+                Dial(peer) => {
+                    registry::Input::Dial { trusted: self.trusted.contains(peer.fingerprint), peer }
+                }
+                Updated(peer) => {
+                    registry::Input::Updated { trusted: self.trusted.contains(peer.fingerprint), peer }
+                }
+                Gone { fingerprint, why } => registry::Input::Gone { key: fingerprint, why },
+            };
+            room.post(Step::Registry(input));
+        }
+        room.wake(self.timer.set(self.membership.deadline()), Step::MembershipTime);
+    }
+
+    fn announce(&mut self, room: &mut Room, to: Destination, kind: DatagramKind, interval: u16) {
+        self.sequence += 1;
+        let OwnState { jobs, serial, .. } = self.registry.state();
+        let presence = Presence {
+            boot: self.pid as u64,
+            sequence: self.sequence,
+            interval,
+            protocol: (self.hello.versions.oldest, self.hello.versions.newest),
+            work_port: WORK_PORT,
+            status_port: STATUS_PORT,
+            unicast_port: 1,
+            jobs,
+            serial,
+            label: None,
+        };
+        let issuer = KEYS[room.here].0.verifying_key().to_bytes();
+        let datagram = Datagram { issuer, fingerprint: key(room.here), kind, presence };
+        match to {
+            Destination::One(to) => room.send_datagram(machine_at(to), Way::Direct, datagram),
+            Destination::Everyone { .. } => {
+                (0..room.machines.len()).for_each(|to| room.send_datagram(to, Way::Group, datagram));
+            }
+        }
+    }
+
+    fn registry(&mut self, room: &mut Room, input: registry::Input) {
+        use registry::Effect::*;
+        for effect in effects(|out| self.registry.handle(room.now, input, out)) {
+            match effect {
+                Dial { key, addresses } => room.post(Step::Status(status::Input::Dial { key, addresses })),
+                Announced { issuer, serial } => {
+                    room.post(Step::Trust(trust::Input::Announced { issuer, serial }));
+                }
+                Feedback(feedback) => room.post(Step::Membership(feedback.into())),
+                Warn(warning) => panic!("protocol: no key has a twin, but m{} warns: {warning}", room.here),
+                Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
+                Check { key, address } => {
+                    let (to, limit) = (machine_at(address), room.time + 5 * SECOND);
+                    let time = room.arrival(room.here, to).min(limit);
+                    let failure =
+                        (time == limit || room.machines[to].listener.is_none()).then(|| "no answer".into());
+                    room.at(
+                        time,
+                        self.pid,
+                        Step::Registry(registry::Input::Checked { key, address, failure }),
+                    );
+                }
+            }
+        }
+    }
+
+    fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
+        let (link, remote) = (room.endpoint(socket).id, room.endpoint(socket).remote);
+        let input = match news {
+            News::Up(hello, allowance) => {
+                self.links.insert(link, socket);
+                status::Input::Up {
+                    link,
+                    key: key(remote),
+                    address: address(remote, STATUS_PORT),
+                    hello,
+                    allowance,
+                }
+            }
+            News::Status(message) => status::Input::Message { link, message },
+            News::Suspected(suspected) => status::Input::Silence { link, suspected },
+            News::Ended(end) => status::Input::Ended { link, end },
+            News::Work(_) => unreachable!("work on the Status port"),
+        };
+        self.status(room, input);
+    }
+
+    fn status(&mut self, room: &mut Room, input: status::Input) {
+        use status::Effect::*;
+        if room.machine().listener.is_none() {
+            return;
+        }
+        let report = |room: &mut Room, report| room.post(Step::Registry(registry::Input::Link(report)));
+        for effect in effects(|out| self.status.handle(input, out)) {
+            match effect {
+                Connect { number, address, .. } => {
+                    let socket = room.dial(
+                        number,
+                        address,
+                        Admission::AnyKey(self.trusted.clone()),
+                        self.hello.clone(),
+                    );
+                    self.links.insert(LinkId::Dialled(number), socket);
+                }
+                Send { link, message } => room.send(self.links[&link], News::Status(message)),
+                Close { link, reason } => room.close(self.links[&link], reason),
+                Statement { from, bytes } => {
+                    match room.statements.iter().find(|signed| signed.bytes() == &bytes[..]).cloned() {
+                        Some(statement) => {
+                            room.post(Step::Trust(trust::Input::Statement { from: Some(from), statement }));
+                        }
+                        None => assert!(
+                            SignedStatement::open(&bytes).is_err(),
+                            "trust: a forged statement is accepted"
+                        ),
+                    }
+                }
+                Handovers { .. } => unreachable!("no key is rotated"),
+                Listed { from, serials } => {
+                    let serials = serials.into_iter().map(|listed| (listed.issuer, listed.serial)).collect();
+                    room.post(Step::Trust(trust::Input::Listed { from, serials }));
+                }
+                Wanted { link, issuers } => {
+                    for issuer in issuers {
+                        let Some(held) = room.machine().ledger.statement(issuer) else { continue };
+                        let message = StatusMessage::Statement(held.bytes().to_vec().into());
+                        room.send(self.links[&link], News::Status(message));
+                    }
+                }
+                LinkUp(key) => room.post(Step::Trust(trust::Input::LinkUp(key))),
+                LinkDown(key) => room.post(Step::Trust(trust::Input::LinkDown(key))),
+                Linked { key, address, hello } => report(room, LinkReport::Linked { key, address, hello }),
+                Failed { key, hopeless } => report(room, LinkReport::Failed { key, hopeless }),
+                Lost(key) => report(room, LinkReport::Lost(key)),
+                Shown { key, view } => report(room, LinkReport::Shown { key, view }),
+                Twin(twin) => report(room, LinkReport::Twin(twin)),
+                Load { key, load } => report(room, LinkReport::Load { key, load }),
+            }
+        }
+    }
+
+    fn trust(&mut self, room: &mut Room, input: trust::Input) {
+        use trust::Effect::*;
+        let mut changed = room.machine().ledger.note(&input);
+        for effect in effects(|out| self.trust.handle(room.date(), input, out)) {
+            changed |= matches!(effect, Store(_) | Trust { .. });
+            match effect {
+                Publish(statement) => {
+                    let signed = statement.sign(&KEYS[room.here].0).expect("a statement of this key");
+                    room.statements.push(signed.clone());
+                    room.machine().ledger.store(TrustRecord::Statement(signed));
+                    publish(room);
+                }
+                Store(record) => room.machine().ledger.store(record),
+                Trust { key, .. } => {
+                    self.trusted.insert(key);
+                    room.post(Step::Registry(registry::Input::Decision(Decision::Trusted(key))));
+                }
+                Distrust { key, .. } => {
+                    self.trusted.remove(key);
+                    self.work.last_distrust = room.time;
+                    room.post(Step::Registry(registry::Input::Decision(Decision::Distrusted(key))));
+                    room.post(Step::Queue(queue::Input::Distrusted(key)));
+                }
+                other => {
+                    if let Some(order) = TrustOrder::of(&other, &self.trust) {
+                        room.post(Step::Status(status::Input::Order(order)));
+                    }
+                }
+            }
+        }
+        if changed {
+            room.machines[room.here].ledger.check(room.here, &self.trusted);
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Runs all pure cores together in simulated rooms with faults, and checks invariants: see `docs/simulator.md`.
+//!
+//! `cargo run --release -p flotilla-actors --example histories -- --count 100000`
+//!
+//! | file | holds |
+//! |---|---|
+//! | `plan` | what a seed stands for: machines, runs, tests, faults |
+//! | `step` | everything that can happen, and its line in a trace |
+//! | `room` | time, clocks, dice, and the steps to come |
+//! | `network` | connections between the cores of links |
+//! | `pool` | job slots: the local pool, or a job host |
+//! | `ledger` | a machine's trust on disk, and the invariants of trust |
+//! | `work` | the cores of a Work port |
+//! | `daemon` | the other cores of a daemon |
+//! | `audit` | the invariants of a run |
+//! | `runner` | the cores of a run |
+//! | `world` | one history, from the first boot to the last check |
+
+#![expect(clippy::expect_used, clippy::panic, reason = "a violation is a panic, like a defect in a core")]
+
+mod audit;
+mod daemon;
+mod ledger;
+mod network;
+mod plan;
+mod pool;
+mod room;
+mod runner;
+mod step;
+mod work;
+mod world;
+
+use std::ops::Range;
+use std::panic::catch_unwind;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use rayon::prelude::*;
+
+use plan::{FaultKind, Mode, Plan};
+use room::Tally;
+use world::World;
+
+const COMMAND: &str = "cargo run --release -p flotilla-actors --example histories --";
+const USAGE: &str = "[--count N] [--first SEED] [--mode safety|liveness] [--replay SEED]";
+/// The seeds that `cargo test` tries.
+const DEFAULT_COUNT: u64 = 2000;
+const MOST_SHOWN: usize = 20;
+
+struct Options {
+    first: u64,
+    count: u64,
+    /// `None`: by the seed.
+    mode: Option<Mode>,
+    replay: Option<u64>,
+}
+
+impl Options {
+    fn parse(mut words: impl Iterator<Item = String>) -> Option<Self> {
+        let mut options = Self { first: 0, count: DEFAULT_COUNT, mode: None, replay: None };
+        while let Some(name) = words.next() {
+            match (name.as_str(), words.next()?.as_str()) {
+                ("--first", seed) => options.first = seed.parse().ok()?,
+                ("--count", count) => options.count = count.parse().ok()?,
+                ("--replay", seed) => options.replay = Some(seed.parse().ok()?),
+                ("--mode", name) => {
+                    options.mode = Some(Mode::ALL.into_iter().find(|mode| mode.name() == name)?);
+                }
+                _ => return None,
+            }
+        }
+        Some(options)
+    }
+}
+
+/// What some histories have shown.
+#[derive(Debug, Default, PartialEq)]
+struct Findings {
+    tally: Tally,
+    /// Each with its replay command, in the order of the seeds.
+    violations: Vec<String>,
+}
+
+impl Findings {
+    fn of_seed(seed: u64, mode: Option<Mode>, trace: bool) -> Self {
+        let mode = mode.unwrap_or(Mode::ALL[(seed % 2) as usize]);
+        match catch_unwind(|| World::new(Plan::new(seed, mode), trace).run()) {
+            Ok(tally) => Self { tally, ..Self::default() },
+            Err(panic) => {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
+                let violation =
+                    format!("seed {seed}: {text}\n  {COMMAND} --mode {} --replay {seed}", mode.name());
+                Self { violations: vec![violation], ..Self::default() }
+            }
+        }
+    }
+
+    fn of_seeds(seeds: Range<u64>, mode: Option<Mode>) -> Self {
+        seeds.into_par_iter().map(|seed| Self::of_seed(seed, mode, false)).reduce(Self::default, Self::merge)
+    }
+
+    fn merge(mut self, other: Self) -> Self {
+        for (what, count) in other.tally {
+            *self.tally.entry(what).or_default() += count;
+        }
+        self.violations.extend(other.violations);
+        self
+    }
+
+    fn print(&self) {
+        // A fault that never struck is worth a line too.
+        let mut tally: Tally = FaultKind::ALL.iter().map(|(_, name)| ((world::FAULTS, *name), 0)).collect();
+        tally.extend(&self.tally);
+        let mut last = "";
+        for ((heading, what), count) in tally {
+            if std::mem::replace(&mut last, heading) != heading {
+                println!("{heading}");
+            }
+            println!("{count:>12}  {what}");
+        }
+        self.violations.iter().take(MOST_SHOWN).for_each(|violation| println!("{violation}"));
+    }
+}
+
+fn main() -> ExitCode {
+    let Some(Options { first, count, mode, replay }) = Options::parse(std::env::args().skip(1)) else {
+        eprintln!("usage: {COMMAND} {USAGE}");
+        return ExitCode::from(2);
+    };
+    let findings = if let Some(seed) = replay {
+        Findings::of_seed(seed, mode, true)
+    } else {
+        // Violations are listed at the end; a replay shows where they are raised.
+        std::panic::set_hook(Box::new(|_| {}));
+        let begun = Instant::now();
+        let findings = Findings::of_seeds(first..first.saturating_add(count), mode);
+        findings.print();
+        let (violations, seconds) = (findings.violations.len(), begun.elapsed().as_secs_f64());
+        println!("{count} histories from seed {first}: {violations} with a violation, in {seconds:.1} s");
+        findings
+    };
+    ExitCode::from(u8::from(!findings.violations.is_empty()))
+}
+
+#[test]
+fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
+    let findings = Findings::of_seeds(0..DEFAULT_COUNT, None);
+    findings.print();
+    assert_eq!(findings.violations.len(), 0);
+    let kinds = |heading| findings.tally.keys().filter(|(of, _)| *of == heading).count();
+    assert_eq!((kinds(world::FAULTS), kinds(audit::ENDINGS)), (FaultKind::ALL.len(), 9));
+}
+
+#[test]
+fn a_seed_gives_the_same_history_each_time() {
+    assert_eq!(Findings::of_seeds(0..20, None), Findings::of_seeds(0..20, None));
+}

@@ -1,0 +1,212 @@
+//! Connections between the cores of links. As with TCP, frames keep their order, and a lost packet is a delay.
+
+use std::net::SocketAddr;
+use std::sync::LazyLock;
+
+use flotilla_actors::daemon::Settings;
+use flotilla_actors::net::link::{
+    Admission, Allowance, Core, Effect, End, Input, KEY_NOT_TRUSTED, LinkId, Timing,
+};
+use flotilla_actors::net::membership::{self, Way};
+use flotilla_actors::trust::TrustedKeys;
+use flotilla_messages::Datagram;
+use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::wire::Hello;
+
+use crate::plan::{MILLI, Micros, SECOND, address, key, machine_at, one_in};
+use crate::room::{Pid, Room, Timer, WORLD, effects};
+use crate::step::{Frame, News, Socket, Step};
+
+static STATUS_TIMING: LazyLock<Timing> = LazyLock::new(|| Settings::default().timing);
+
+/// The ports of a daemon.
+#[derive(Clone)]
+pub struct Listener {
+    pub pid: Pid,
+    pub trusted: TrustedKeys,
+    pub hello: Hello,
+}
+
+/// One end of a link.
+pub struct Endpoint {
+    pub pid: Pid,
+    pub id: LinkId,
+    /// The machine at the other end.
+    pub remote: usize,
+    /// The port that was dialled.
+    pub port: u16,
+    core: Core,
+    admission: Admission,
+    hello: Hello,
+    /// `Some` once it is up.
+    allowance: Option<Allowance>,
+    timer: Timer,
+    /// When the last frame for it arrives.
+    arrival: Micros,
+}
+
+/// Returns the value that only the two ends of this connection share.
+pub fn exporter(socket: Socket) -> [u8; 32] {
+    let mut exporter = [0; 32];
+    exporter[..8].copy_from_slice(&(socket as u64 / 2).to_le_bytes());
+    exporter
+}
+
+pub fn reset() -> Frame {
+    Frame::Control(Input::Broke(End::Cut("reset".into())))
+}
+
+impl Room {
+    pub fn endpoint(&mut self, socket: Socket) -> &mut Endpoint {
+        self.endpoints[socket].as_mut().expect("a socket that was opened")
+    }
+
+    /// Returns the sockets of a process whose links have not ended.
+    pub fn sockets(&self, pid: Pid) -> Vec<Socket> {
+        let is_open = |end: &Endpoint| end.pid == pid && !end.core.is_over();
+        (0..self.endpoints.len())
+            .filter(|&socket| self.endpoints[socket].as_ref().is_some_and(is_open))
+            .collect()
+    }
+
+    /// Returns when a packet arrives that is sent now, and again until it gets through.
+    pub fn arrival(&mut self, from: usize, to: usize) -> Micros {
+        let (sender, receiver) = (&self.machines[from], &self.machines[to]);
+        let longest = if self.time < sender.slow.max(receiver.slow) { 2 * SECOND } else { self.plan.latency };
+        let mut time = self.time.max(sender.blocked[to]) + self.dice.u64(1..=longest);
+        let mut retry = 200 * MILLI;
+        while time < sender.lossy.max(receiver.lossy) && self.dice.bool() {
+            time += retry;
+            retry *= 2;
+        }
+        time
+    }
+
+    pub fn send_datagram(&mut self, to: usize, way: Way, datagram: Datagram) {
+        let (sender, receiver) = (&self.machines[self.here], &self.machines[to]);
+        let Some(Listener { pid, .. }) = receiver.listener else { return };
+        let odds = if self.time < sender.lossy.max(receiver.lossy) { 2 } else { 50 };
+        if to != self.here && self.time >= sender.blocked[to] && !one_in(&mut self.dice, odds) {
+            let (time, from) = (self.arrival(self.here, to), address(self.here, 0));
+            self.at(time, pid, Step::Membership(membership::Input::Heard { datagram, from, way }));
+        }
+    }
+
+    pub fn dial(&mut self, number: u64, to: SocketAddr, admission: Admission, hello: Hello) -> Socket {
+        let (socket, remote) = (self.endpoints.len(), machine_at(to));
+        self.endpoints.extend([None, None]);
+        self.open(socket, LinkId::Dialled(number), to, admission, hello);
+        let time = self.arrival(self.here, remote).max(self.machines[remote].frozen);
+        self.at(time, WORLD, Step::Connect(socket));
+        socket
+    }
+
+    fn open(&mut self, socket: Socket, id: LinkId, to: SocketAddr, admission: Admission, hello: Hello) {
+        let (pid, remote, port) = (self.pid, machine_at(to), to.port());
+        let timing = if port == WORK_PORT { Timing::default() } else { *STATUS_TIMING };
+        let core = Core::new(self.now, hello.versions, timing);
+        let (allowance, timer, arrival) = Default::default();
+        self.endpoints[socket] =
+            Some(Endpoint { pid, id, remote, port, core, admission, hello, allowance, timer, arrival });
+        self.link(socket, Input::Time);
+    }
+
+    /// A dial has reached its machine.
+    pub fn connect(&mut self, socket: Socket) {
+        let Endpoint { pid: dialler, remote, port, .. } = *self.endpoint(socket);
+        if self.endpoint(socket).core.is_over() || self.processes[dialler].dead {
+            return;
+        }
+        let Some(Listener { pid, trusted, hello }) = self.machines[remote].listener.clone() else {
+            let refused = End::Unreachable("connection refused".into());
+            return self.transmit(socket, Frame::Control(Input::Unsecured(refused)));
+        };
+        self.enter(pid);
+        let admission =
+            if port == WORK_PORT { Admission::TrustedKeys(trusted) } else { Admission::AnyKey(trusted) };
+        let (accepted, from) = (socket + 1, address(self.processes[dialler].machine, port));
+        self.open(accepted, LinkId::Accepted(accepted as u64), from, admission, hello);
+        self.transmit(socket, Frame::Handshake);
+        self.transmit(accepted, Frame::Handshake);
+    }
+
+    /// Puts a frame on its way to this socket.
+    pub fn transmit(&mut self, to: Socket, frame: Frame) {
+        let Some(Endpoint { pid, remote, arrival, .. }) = self.endpoints[to] else { return };
+        let time = self.arrival(remote, self.processes[pid].machine).max(arrival);
+        self.endpoint(to).arrival = time;
+        self.at(time, pid, Step::Frame(to, frame));
+    }
+
+    pub fn send(&mut self, socket: Socket, message: News) {
+        if self.endpoint(socket).core.is_up() {
+            self.transmit(socket ^ 1, Frame::Message(message));
+            self.link(socket, Input::Sent);
+        }
+    }
+
+    pub fn close(&mut self, socket: Socket, reason: String) {
+        self.link(socket, Input::Close(reason));
+    }
+
+    pub fn receive(&mut self, socket: Socket, frame: Frame) {
+        let Endpoint { admission, allowance, remote, .. } = self.endpoint(socket);
+        match frame {
+            Frame::Handshake => {
+                let secured = admission.allowance(key(*remote)).map(Input::Secured);
+                self.link(socket, secured.unwrap_or(Input::Unsecured(End::Insecure("unknown key".into()))));
+            }
+            Frame::Message(_) | Frame::Control(Input::Heartbeat)
+                if allowance.is_some_and(|granted| !admission.still_allows(key(*remote), granted)) =>
+            {
+                self.close(socket, KEY_NOT_TRUSTED.into());
+            }
+            Frame::Control(input) => self.link(socket, input),
+            Frame::Message(message) => {
+                self.link(socket, Input::Message);
+                if self.endpoint(socket).core.is_up() {
+                    self.post(Step::Link(socket, message));
+                    self.link(socket, Input::Delivered);
+                }
+            }
+        }
+    }
+
+    pub fn link_time(&mut self, socket: Socket) {
+        let now = self.now;
+        if self.endpoint(socket).timer.rings(now) {
+            self.link(socket, Input::Time);
+        }
+    }
+
+    fn link(&mut self, socket: Socket, input: Input) {
+        let (now, other) = (self.now, socket ^ 1);
+        for effect in effects(|out| self.endpoint(socket).core.handle(now, input, out)) {
+            match effect {
+                Effect::SendHello => {
+                    let hello = self.endpoint(socket).hello.clone();
+                    self.transmit(other, Frame::Control(Input::Hello(hello)));
+                }
+                Effect::SendRefused(refused) => self.transmit(other, Frame::Control(Input::Refused(refused))),
+                Effect::SendHeartbeat => self.transmit(other, Frame::Control(Input::Heartbeat)),
+                Effect::SendBye(reason) => self.transmit(other, Frame::Control(Input::Bye(reason))),
+                Effect::Up { hello, allowance, .. } => {
+                    self.endpoint(socket).allowance = Some(allowance);
+                    self.post(Step::Link(socket, News::Up(hello, allowance)));
+                }
+                Effect::Deliver => {}
+                Effect::Suspected => self.post(Step::Link(socket, News::Suspected(true))),
+                Effect::Recovered => self.post(Step::Link(socket, News::Suspected(false))),
+                Effect::Ended(end) => {
+                    self.transmit(other, reset());
+                    if socket < other || self.endpoint(socket).allowance.is_some() {
+                        self.post(Step::Link(socket, News::Ended(end)));
+                    }
+                }
+            }
+        }
+        let Endpoint { timer, core, .. } = self.endpoint(socket);
+        let due = timer.set(core.deadline());
+        self.wake(due, Step::LinkTime(socket));
+    }
+}

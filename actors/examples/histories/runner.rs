@@ -1,0 +1,392 @@
+//! The cores of a run, wired as their actors are: scheduler, aggregator, peers and proxies.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::time::{Duration, SystemTime};
+
+use flotilla_actors::daemon::status;
+use flotilla_actors::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
+use flotilla_actors::execution::pool::LocalPool;
+use flotilla_actors::net::link::{Admission, LinkId};
+use flotilla_actors::run::aggregator::{self, AggregatorMsg, Moment, VerdictPolicy};
+use flotilla_actors::run::daemon_client::{KnownPeers, PeerChange};
+use flotilla_actors::run::peers;
+use flotilla_actors::run::proxy::{self, PeerLimits, PeerNames, Target};
+use flotilla_actors::run::scheduler::{self, FailureLimit, NoHistory, Reruns};
+use flotilla_actors::trust::TrustedKeys;
+use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::packet::{Engine, WorkPacket};
+use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
+use flotilla_messages::wire::Hello;
+use flotilla_messages::{CaseId, EventKind, Fingerprint, PeerNews, Place};
+
+use crate::audit::Audit;
+use crate::daemon::{Daemon, stored_trust};
+use crate::network::{exporter, reset};
+use crate::plan::{KEYS, MILLI, SECOND, address, key, machine_at, pick};
+use crate::pool::Pool;
+use crate::room::{Pid, Room, effects};
+use crate::step::{News, Socket, Step};
+
+const LOCAL: ExecutorId = ExecutorId(0);
+/// `--infra-wait`: longer than all faults of the liveness mode together.
+const INFRA_WAIT: Duration = Duration::from_secs(60);
+/// `--peer-timeout` is shorter than by default, which keeps histories short.
+const LIMITS: PeerLimits = PeerLimits { output_cap: 1 << 20, timeout: Duration::from_secs(30) };
+/// More blobs than a history can damage.
+const BLOBS: usize = 10;
+
+struct Proxy {
+    core: proxy::Core,
+    peer: usize,
+    target: Target,
+    socket: Socket,
+    /// The key that the peer has shown.
+    key: Option<Fingerprint>,
+}
+
+pub struct Runner {
+    pub pid: Pid,
+    run: usize,
+    scheduler: scheduler::Core,
+    aggregator: aggregator::Core,
+    peers: peers::Core,
+    proxies: BTreeMap<ExecutorId, Proxy>,
+    pool: Pool,
+    /// The daemon that ran when the run began.
+    daemon: Option<Pid>,
+    known: KnownPeers,
+    /// The keys that peers of `--peer` may have.
+    trusted: TrustedKeys,
+    ticks: u64,
+    audit: Audit,
+}
+
+fn report(room: &mut Room, executor: ExecutorId, kind: ExecutorEventKind) {
+    room.post(Step::Scheduler(scheduler::Input::Executor(ExecutorEvent { executor, kind })));
+}
+
+/// Lists the tests of a run, in batches.
+fn list(room: &mut Room, run: usize) {
+    let entries: Vec<_> =
+        room.plan.runs[run].tests.clone().map(|id| room.plan.test(CaseId(id)).entry()).collect();
+    let pause = pick(&mut room.dice, &[MILLI, MILLI, 400 * MILLI]);
+    let found = entries.chunks(12).map(|batch| scheduler::Input::Found(batch.to_vec()));
+    for (number, input) in (0..).zip(found.chain([scheduler::Input::AllFound])) {
+        room.after(number * pause, Step::Scheduler(input));
+    }
+}
+
+impl Runner {
+    pub fn start(room: &mut Room, run: usize, daemon: Option<&Daemon>) -> Self {
+        room.spawn(room.plan.runs[run].machine, Some(run));
+        let trusted = stored_trust(room).trusted().copied().collect();
+        let views = daemon.map(|daemon| daemon.peers(room)).unwrap_or_default();
+        let plan = &room.plan.runs[run];
+        let targets = if plan.names_peers {
+            let named = |machine| Target {
+                name: format!("m{machine}"),
+                address: address(machine, WORK_PORT),
+                key: None,
+            };
+            (0..room.machines.len()).rev().filter(|machine| *machine != room.here).map(named).collect()
+        } else {
+            let names = PeerNames::of(&views);
+            views.iter().filter_map(|view| Target::reported(view, &names)).collect()
+        };
+        let (slots, local_jobs) = (plan.local_jobs, NonZeroUsize::new(plan.local_jobs.into()));
+        let policy = VerdictPolicy { flaky_fails: plan.flaky_fails, ..VerdictPolicy::default() };
+        let mut runner = Self {
+            pid: room.pid,
+            run,
+            scheduler: scheduler::Core::new(plan.confirm, Box::new(NoHistory))
+                .with_reruns(Reruns { count: Some(plan.reruns), most_tests: 5 })
+                .with_limit(FailureLimit {
+                    failures: plan.failure_limit,
+                    flaky_counts: plan.flaky_fails,
+                    local_jobs,
+                }),
+            aggregator: aggregator::Core::new(policy, room.now),
+            peers: peers::Core::new(slots == 0, INFRA_WAIT),
+            proxies: BTreeMap::new(),
+            pool: Pool::new(None, slots),
+            daemon: daemon.map(|daemon| daemon.pid),
+            known: KnownPeers::new(&views),
+            trusted,
+            ticks: 0,
+            audit: Audit::default(),
+        };
+        runner.audit.machines.push(room.here);
+        runner.audit.trust_is(room, &runner.trusted);
+        runner.tell_daemon(room, Step::Claim(slots as i16));
+        let credit = local_jobs.map_or(0, LocalPool::credit);
+        room.post(Step::Scheduler(scheduler::Input::Joined {
+            executor: LOCAL,
+            place: Place::Local,
+            credit,
+            max_heavy: 1,
+        }));
+        room.post(Step::Peers(peers::Input::Begin(targets)));
+        room.post(Step::Tick);
+        room.within(2 * SECOND, Step::AskDaemon);
+        list(room, run);
+        runner
+    }
+
+    fn tell_daemon(&self, room: &mut Room, step: Step) {
+        if let Some(pid) = self.daemon {
+            room.at(room.time, pid, step);
+        }
+    }
+
+    /// Takes a step. `daemon` is the one that runs on this machine now.
+    pub fn step(&mut self, room: &mut Room, step: Step, daemon: Option<&Daemon>) {
+        match step {
+            Step::Scheduler(input) => self.scheduler(room, input),
+            Step::Aggregator(message) => self.aggregator(room, message),
+            Step::Peers(input) => self.peers(room, input),
+            Step::Proxy(executor, input) => self.proxy(room, executor, input),
+            Step::Link(socket, news) => self.link(room, socket, news),
+            Step::Distrust(executor, key, reason) => {
+                let proxy = &self.proxies[&executor];
+                if proxy.key.or(proxy.target.key) == Some(key) {
+                    self.proxy(room, executor, proxy::Input::Distrusted(reason));
+                }
+            }
+            Step::AssignHere(leases) => {
+                for lease in leases {
+                    self.pool.run(room, lease.id, room.plan.test(lease.test).case());
+                }
+            }
+            Step::WithdrawHere(leases) => {
+                self.pool
+                    .withdraw(room, |lease| leases.as_ref().is_none_or(|leases| leases.contains(&lease)));
+            }
+            Step::TestEnds(_, lease) => self.pool.test_ends(room, lease),
+            Step::Pool(_, kind) => {
+                self.scheduler(room, scheduler::Input::Executor(ExecutorEvent { executor: LOCAL, kind }));
+            }
+            Step::Tick => self.tick(room),
+            Step::AskDaemon => {
+                if let Some(daemon) = daemon.filter(|daemon| Some(daemon.pid) == self.daemon) {
+                    self.ask(room, daemon);
+                }
+            }
+            other => unreachable!("{other:?} in a runner"),
+        }
+    }
+
+    /// Stands for all regular timers. The scheduler's is slower than the real one, which keeps histories short.
+    fn tick(&mut self, room: &mut Room) {
+        self.ticks += 1;
+        if self.scheduler.wants_ticks() {
+            self.scheduler(room, scheduler::Input::Tick);
+        }
+        if self.peers.has_reserve()
+            && let Some(wanted) = self.scheduler.peers_wanted(room.now)
+        {
+            self.peers(room, peers::Input::Wanted(wanted));
+        }
+        if self.ticks.is_multiple_of(4) {
+            self.all_proxies(room, || proxy::Input::Tick);
+        }
+        room.wake(Some(room.now + Duration::from_millis(250)), Step::Tick);
+    }
+
+    fn all_proxies(&mut self, room: &mut Room, input: impl Fn() -> proxy::Input) {
+        for (executor, proxy) in self.proxies.iter_mut().filter(|(_, proxy)| !proxy.core.is_over()) {
+            proxy.handle(room, *executor, input());
+        }
+    }
+
+    fn ask(&mut self, room: &mut Room, daemon: &Daemon) {
+        self.audit.trust_is(room, &daemon.trusted);
+        let plan = &room.plan.runs[self.run];
+        let others_join = plan.local_jobs > 0 && !plan.names_peers;
+        for change in self.known.changes(&daemon.peers(room)) {
+            match change {
+                PeerChange::Distrusted { key, reason } => {
+                    self.trusted.remove(key);
+                    room.post(Step::Peers(peers::Input::Distrusted { key, reason }));
+                    // The worst moment for a link to break, which chance would hardly ever choose.
+                    if let Some(proxy) = self.proxies.values().rfind(|proxy| proxy.key == Some(key))
+                        && room.dice.bool()
+                    {
+                        room.after(0, Step::Frame(proxy.socket, reset()));
+                    }
+                }
+                PeerChange::Usable(target) if others_join || self.peers.knows(target.key) => {
+                    room.post(Step::Peers(peers::Input::Usable(target)));
+                }
+                PeerChange::Usable(_) => {}
+            }
+        }
+        room.after(2 * SECOND, Step::AskDaemon);
+    }
+
+    fn scheduler(&mut self, room: &mut Room, input: scheduler::Input) {
+        use scheduler::Effect::*;
+        self.audit.input(room, &input);
+        for effect in effects(|out| self.scheduler.handle(room.now, input, out)) {
+            self.audit.effect(room, &effect);
+            room.post(match effect {
+                Assign { executor: LOCAL, leases } => Step::AssignHere(leases),
+                Withdraw { executor: LOCAL, leases } => Step::WithdrawHere(Some(leases)),
+                StopExecutor { executor: LOCAL, .. } => Step::WithdrawHere(None),
+                Assign { executor, leases } => Step::Proxy(executor, proxy::Input::Assign(leases)),
+                Withdraw { executor, leases } => Step::Proxy(executor, proxy::Input::Withdraw(leases)),
+                StopExecutor { executor, .. } => Step::Proxy(executor, proxy::Input::Stop),
+                Tell(message) => Step::Aggregator(message),
+                Stuck { .. } => continue,
+                ReadCase(test) => panic!("live lease: test {} gets a verdict without having run", test.0),
+            });
+        }
+    }
+
+    fn aggregator(&mut self, room: &mut Room, message: AggregatorMsg) {
+        let now = Moment { instant: room.now, at: SystemTime::UNIX_EPOCH + Duration::from_secs(room.date()) };
+        for event in effects(|out| self.aggregator.handle(now, message, out)) {
+            match event.kind {
+                EventKind::Finished(verdict) => self.audit.verdict(room, &verdict),
+                EventKind::RunFinished(end) => {
+                    self.audit.end(room, self.run, &end);
+                    self.peers(room, peers::Input::End);
+                    self.all_proxies(room, || proxy::Input::Stop);
+                    self.tell_daemon(room, Step::Claim(-(room.plan.runs[self.run].local_jobs as i16)));
+                    room.post(Step::Exit);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn peers(&mut self, room: &mut Room, input: peers::Input) {
+        use peers::Effect::*;
+        for effect in effects(|out| self.peers.handle(room.now, input, out)) {
+            match effect {
+                Dial { peer, target } => self.dial(room, peer, target),
+                Pause { peer, pause } => {
+                    room.wake(Some(room.now + pause), Step::Peers(peers::Input::PauseOver(peer)));
+                }
+                Distrust { peer, key, reason } => {
+                    if let Some((executor, _)) = self.proxies.iter().rfind(|(_, proxy)| proxy.peer == peer) {
+                        room.post(Step::Distrust(*executor, key, reason));
+                    }
+                }
+                Unresponsive { key, .. } => self.tell_daemon(room, Step::Status(status::Input::Doubt(key))),
+                Part { peer, part } => room
+                    .post(Step::Aggregator(AggregatorMsg::Event(EventKind::Peer(PeerNews { peer, part })))),
+                Notice(text) => room.post(Step::Aggregator(AggregatorMsg::notice(text))),
+                Candidates(candidates) => {
+                    room.post(Step::Scheduler(scheduler::Input::Candidates(candidates)));
+                }
+                NoneLeft { reason } => report(room, LOCAL, ExecutorEventKind::Lost { reason }),
+            }
+        }
+    }
+
+    fn dial(&mut self, room: &mut Room, peer: usize, target: Target) {
+        let executor = ExecutorId(self.audit.machines.len() as u32);
+        self.audit.machines.push(machine_at(target.address));
+        let keys = target.key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
+        let socket = room.dial(
+            executor.0.into(),
+            target.address,
+            Admission::TrustedKeys(keys),
+            Hello::of_this_build(0),
+        );
+        let core = proxy::Core::new(BLOBS, false, WORK_PORT, LIMITS);
+        self.proxies.insert(executor, Proxy { core, peer, target, socket, key: None });
+    }
+
+    fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
+        let LinkId::Dialled(number) = room.endpoint(socket).id else { unreachable!("a runner has no port") };
+        let input = match news {
+            News::Up(..) => proxy::Input::Up,
+            News::Work(message) => proxy::Input::Said(message),
+            News::Suspected(suspected) => proxy::Input::Suspected(suspected),
+            News::Ended(end) => proxy::Input::Ended(end),
+            News::Status(_) => unreachable!("a status on the Work port"),
+        };
+        self.proxy(room, ExecutorId(number as u32), input);
+    }
+
+    fn proxy(&mut self, room: &mut Room, executor: ExecutorId, input: proxy::Input) {
+        self.proxies.get_mut(&executor).expect("a proxy that was dialled").handle(room, executor, input);
+    }
+}
+
+impl Proxy {
+    fn handle(&mut self, room: &mut Room, executor: ExecutorId, input: proxy::Input) {
+        use proxy::Effect;
+        let (peer, socket, machine) = (self.peer, self.socket, room.endpoint(self.socket).remote);
+        let tell = |room: &mut Room, input| room.post(Step::Peers(input));
+        if let proxy::Input::Up = input {
+            self.key = Some(key(machine));
+        }
+        for effect in effects(|out| self.core.handle(input, out)) {
+            match effect {
+                Effect::SendPacket => room.send(socket, News::Work(packet(room, socket, machine))),
+                Effect::SendBlobs(_) => {
+                    room.send(socket, News::Work(WorkMessage::Pack(Pack { unpacked: 0, data: Vec::new() })));
+                }
+                Effect::Make(leases) => {
+                    let make = |lease: &Lease| (lease.id, Ok(Box::new(room.plan.test(lease.test).case())));
+                    let made = leases.iter().map(make).collect();
+                    room.post(Step::Proxy(executor, proxy::Input::Made(made)));
+                }
+                Effect::Send(message) => room.send(socket, News::Work(message)),
+                Effect::Join { credit } => {
+                    let place = Place::Peer(self.target.name.clone());
+                    room.post(Step::Scheduler(scheduler::Input::Joined {
+                        executor,
+                        place,
+                        credit,
+                        max_heavy: 1,
+                    }));
+                    report(
+                        room,
+                        executor,
+                        ExecutorEventKind::Slots(room.plan.machines[machine].slots.into()),
+                    );
+                    tell(room, peers::Input::Joined { peer, sent: 0, after: Duration::ZERO });
+                }
+                Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
+                Effect::Notice(_) => tell(room, peers::Input::Answers(peer)),
+                Effect::Unneeded => tell(room, peers::Input::Unneeded(peer)),
+                Effect::Worked => tell(room, peers::Input::Worked(peer)),
+                Effect::News(kind) => {
+                    if matches!(kind, ExecutorEventKind::Died { death: Death::JobHost, .. }) {
+                        tell(room, peers::Input::JobDied(peer));
+                    }
+                    report(room, executor, kind);
+                }
+                Effect::Over { reason, joined, again } => {
+                    let bye = reason.clone().unwrap_or_else(|| "the run is over".into());
+                    let is_fair = !bye.contains("violated") || room.machines[machine].lie.is_some();
+                    assert!(is_fair, "protocol: the honest m{machine} is blamed: {bye}");
+                    room.close(socket, bye);
+                    tell(room, peers::Input::Over { peer, key: self.key, reason, joined, again });
+                }
+            }
+        }
+    }
+}
+
+fn packet(room: &Room, socket: Socket, machine: usize) -> WorkMessage {
+    let packet = WorkPacket {
+        recipient: key(machine),
+        exporter: exporter(socket),
+        issued: room.date(),
+        root: Digest::of(b""),
+        client_root: "/".into(),
+        engine: Engine::Builtin,
+        env: Vec::new(),
+        trials: Vec::new(),
+        output_cap: LIMITS.output_cap as u64,
+        memory: false,
+        max_heavy: 1,
+        tests: room.plan.tests.len() as u64,
+    };
+    WorkMessage::Packet(packet.sign(&KEYS[room.here].0).expect("a small packet").into())
+}

@@ -1,0 +1,185 @@
+//! Everything that can happen, and its line in a trace.
+
+use flotilla_actors::daemon::work::{queue, session, sharing};
+use flotilla_actors::daemon::{registry, status};
+use flotilla_actors::execution::executor::{ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult};
+use flotilla_actors::net::link::{self, Allowance, End};
+use flotilla_actors::net::membership;
+use flotilla_actors::run::aggregator::AggregatorMsg;
+use flotilla_actors::run::{peers, proxy, scheduler};
+use flotilla_actors::trust;
+use flotilla_messages::port::status::StatusMessage;
+use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::wire::Hello;
+use flotilla_messages::{EventKind, Fingerprint};
+
+use crate::plan::{Fault, MILLI};
+
+/// One end of a connection. The end that dials is even, the other one is the next number.
+pub type Socket = usize;
+
+/// What travels over a connection.
+#[derive(Debug)]
+pub enum Frame {
+    Handshake,
+    Control(link::Input),
+    Message(News),
+}
+
+/// What a link tells its owner.
+#[derive(Debug)]
+pub enum News {
+    Up(Hello, Allowance),
+    Status(StatusMessage),
+    Work(WorkMessage),
+    Suspected(bool),
+    Ended(End),
+}
+
+#[derive(Debug)]
+pub enum Step {
+    // Of the world.
+    Boot(usize),
+    Start(usize),
+    Fault(Fault),
+    Repair(Fault),
+    Connect(Socket),
+    Review,
+    // Of any process.
+    Frame(Socket, Frame),
+    LinkTime(Socket),
+    Link(Socket, News),
+    /// A test's process ends. Here and below, the socket names a job; the local pool has none.
+    TestEnds(Option<Socket>, LeaseId),
+    Pool(Option<Socket>, ExecutorEventKind),
+    Tick,
+    Exit,
+    // Of a daemon.
+    Membership(membership::Input),
+    MembershipTime,
+    Registry(registry::Input),
+    Status(status::Input),
+    Trust(trust::Input),
+    Queue(queue::Input),
+    Sharing(sharing::Input),
+    Session(Socket, session::Input),
+    SessionTime(Socket),
+    CleanedUp(Socket),
+    /// A local run claims job slots, or gives them back.
+    Claim(i16),
+    Shutdown,
+    // Of a runner.
+    Scheduler(scheduler::Input),
+    Aggregator(AggregatorMsg),
+    Peers(peers::Input),
+    Proxy(ExecutorId, proxy::Input),
+    Distrust(ExecutorId, Fingerprint, String),
+    AssignHere(Vec<Lease>),
+    /// `None`: all leases.
+    WithdrawHere(Option<Vec<LeaseId>>),
+    AskDaemon,
+}
+
+impl Step {
+    /// Returns the line of the trace; `None` for timers, and for steps that only carry what another one shows.
+    pub fn describe(&self) -> Option<String> {
+        Some(match self {
+            Self::Review
+            | Self::Connect(_)
+            | Self::Frame(..)
+            | Self::LinkTime(_)
+            | Self::TestEnds(..)
+            | Self::Tick
+            | Self::MembershipTime
+            | Self::SessionTime(_)
+            | Self::AskDaemon
+            | Self::Sharing(_)
+            | Self::Session(_, session::Input::Allotted(sharing::Allotment::Start(_)))
+            | Self::Membership(membership::Input::Heard { .. })
+            | Self::Status(status::Input::Order(
+                trust::TrustOrder::Own(_) | trust::TrustOrder::Tell { .. },
+            ))
+            | Self::Link(_, News::Status(_))
+            | Self::Proxy(_, proxy::Input::Made(_))
+            | Self::Aggregator(AggregatorMsg::Event(EventKind::Started { .. })) => return None,
+            Self::Fault(Fault { kind, machine, other, lasts }) => {
+                format!("FAULT {kind:?} on m{machine} (other: m{other}) for {} ms", lasts / MILLI)
+            }
+            Self::Link(_, News::Up(..)) => "up".into(),
+            Self::Link(_, News::Ended(end)) => format!("ended: {end}"),
+            Self::Link(_, News::Suspected(suspected)) => format!("suspected: {suspected}"),
+            Self::Link(_, News::Work(message)) => work_message(message),
+            Self::Pool(None, event) => format!("local pool: {}", executor_event(event)?),
+            Self::Pool(Some(job), event) => format!("job {job}: {}", executor_event(event)?),
+            Self::Registry(registry::Input::Dial { peer, .. }) => {
+                format!("discovery wants a link to {}", peer.fingerprint)
+            }
+            Self::Registry(registry::Input::Updated { peer, .. }) => {
+                format!("discovery has news of {}", peer.fingerprint)
+            }
+            Self::Registry(registry::Input::Link(status::LinkReport::Linked { key, .. })) => {
+                format!("linked to {key}")
+            }
+            Self::Trust(trust::Input::Approve(key)) => format!("Trust(Approve({}))", Fingerprint::of(key)),
+            Self::Session(job, session::Input::Recalled { lease, .. }) => {
+                format!("job {job}: lease {lease} is recalled")
+            }
+            Self::Scheduler(scheduler::Input::Found(entries)) => format!("found {} tests", entries.len()),
+            Self::Scheduler(scheduler::Input::Executor(event)) => {
+                format!("from executor {}: {}", event.executor.0, executor_event(&event.kind)?)
+            }
+            Self::Proxy(executor, proxy::Input::Assign(leases)) => assignment(executor.0, leases),
+            Self::AssignHere(leases) => assignment(0, leases),
+            Self::Aggregator(AggregatorMsg::Event(EventKind::Notice(text))) => format!("notice: {text}"),
+            Self::Aggregator(AggregatorMsg::Verdict { test, attempt, .. }) => {
+                format!("verdict on test {}: {}", test.0, result(&attempt.ending))
+            }
+            Self::Aggregator(AggregatorMsg::Rerun { test, .. }) => format!("test {} will run again", test.0),
+            other => format!("{other:?}"),
+        })
+    }
+}
+
+fn list<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
+    items.iter().map(text).collect::<Vec<_>>().join(", ")
+}
+
+fn assignment(executor: u32, leases: &[Lease]) -> String {
+    format!(
+        "to executor {executor}: {}",
+        list(leases, |lease| format!("lease {} (test {})", lease.id.0, lease.test.0))
+    )
+}
+
+fn result(ending: &LeaseResult) -> String {
+    let LeaseResult::Judged(judged) = ending else { return format!("{ending:?}") };
+    format!("{} ({})", judged.run.judgement.outcome, judged.run.judgement.why.as_deref().unwrap_or_default())
+}
+
+fn executor_event(event: &ExecutorEventKind) -> Option<String> {
+    Some(match event {
+        ExecutorEventKind::Queued { .. } => return None,
+        ExecutorEventKind::Started { lease, .. } => format!("lease {} starts", lease.0),
+        ExecutorEventKind::Finished { lease, ending } => {
+            format!("lease {} ends: {}", lease.0, result(ending))
+        }
+        other => format!("{other:?}"),
+    })
+}
+
+fn work_message(message: &WorkMessage) -> String {
+    let entry = |news: &RemoteNews| match news {
+        RemoteNews::Started { lease, .. } => format!("{lease} starts"),
+        RemoteNews::Finished { lease, ending: RemoteEnding::Judged(run), .. } => {
+            format!("{lease} {}", run.judgement.outcome)
+        }
+        RemoteNews::Finished { lease, ending, .. } => format!("{lease} {ending:?}"),
+    };
+    match message {
+        WorkMessage::Packet(_) => "Packet".into(),
+        WorkMessage::Want(_) => "Want".into(),
+        WorkMessage::Assign(leases) => format!("Assign({})", list(leases, |lease| lease.lease.to_string())),
+        WorkMessage::News(news) => format!("News({})", list(news, entry)),
+        other => format!("{other:?}"),
+    }
+}

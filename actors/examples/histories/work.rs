@@ -1,0 +1,277 @@
+//! The cores of a Work port: queue, sharing and sessions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flotilla_actors::daemon::status;
+use flotilla_actors::daemon::work::queue::{self, ClientQueue};
+use flotilla_actors::daemon::work::session::{Effect, Input, Session};
+use flotilla_actors::daemon::work::sharing::{self, Demand, Sharing};
+use flotilla_actors::daemon::work::{AdmissionPolicy, Patience};
+use flotilla_actors::execution::executor::{ExecutorEventKind, LeaseId};
+use flotilla_actors::net::link::{KEY_NOT_TRUSTED, LinkId};
+use flotilla_actors::trust::TrustedKeys;
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::status::Load;
+use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
+
+use crate::audit::GRACE;
+use crate::network::exporter;
+use crate::plan::{Lie, MILLI, Micros, key};
+use crate::pool::{Execution, NO_SPACE, Pool};
+use crate::room::{Room, Timer, effects};
+use crate::step::{News, Socket, Step};
+
+/// The longest time for any work on the disk.
+const DISK: Micros = 100 * MILLI;
+
+struct Job {
+    session: Session,
+    timer: Timer,
+    host: Pool,
+}
+
+pub struct WorkPort {
+    pub queue: ClientQueue,
+    sharing: Sharing,
+    jobs: BTreeMap<Socket, Job>,
+    trusted: TrustedKeys,
+    /// When a key last lost its trust.
+    pub last_distrust: Micros,
+    claimed: u16,
+}
+
+fn socket(link: LinkId) -> Socket {
+    let (LinkId::Accepted(number) | LinkId::Dialled(number)) = link;
+    number as Socket
+}
+
+fn lie(room: &Room) -> Option<Lie> {
+    room.machines[room.here].lie.filter(|(_, until)| room.time < *until).map(|(lie, _)| lie)
+}
+
+/// Sends a message to a client, or what a liar makes of it.
+fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
+    match (lie(room), &mut message) {
+        (Some(Lie::Hoards), WorkMessage::News(_)) => return,
+        (Some(Lie::Reports(outcome)), WorkMessage::News(all)) => {
+            for news in all {
+                if let RemoteNews::Finished { ending: RemoteEnding::Judged(run), .. } = news {
+                    run.judgement.outcome = outcome;
+                }
+            }
+        }
+        (Some(Lie::Babbles), WorkMessage::Ready { credit }) => *credit = u32::MAX,
+        (Some(Lie::Babbles), WorkMessage::News(all)) => {
+            room.send(socket, News::Work(WorkMessage::News(all.clone())));
+            for RemoteNews::Started { lease, .. } | RemoteNews::Finished { lease, .. } in all {
+                *lease += room.dice.u64(..2) << 32;
+            }
+        }
+        _ => {}
+    }
+    room.send(socket, News::Work(message));
+}
+
+impl WorkPort {
+    pub fn new(room: &Room, trusted: TrustedKeys) -> Self {
+        let plan = &room.plan.machines[room.here];
+        let (queue, sharing) = (ClientQueue::new(plan.places), Sharing::new(plan.slots, false));
+        Self { queue, sharing, jobs: BTreeMap::new(), trusted, last_distrust: 0, claimed: 0 }
+    }
+
+    pub fn kill_job_hosts(&mut self, room: &mut Room) {
+        self.jobs.values_mut().for_each(|job| job.host.die(room));
+    }
+
+    pub fn step(&mut self, room: &mut Room, step: Step) {
+        match step {
+            Step::Link(socket, news) => self.link(room, socket, news),
+            Step::Queue(input) => self.queue(room, input),
+            Step::Sharing(input) => {
+                for (link, allotment) in effects(|out| self.sharing.handle(room.now, input, out)) {
+                    room.post(Step::Session(socket(link), Input::Allotted(allotment)));
+                }
+            }
+            Step::Claim(slots) => {
+                self.claimed = self.claimed.saturating_add_signed(slots);
+                room.post(Step::Sharing(sharing::Input::Claimed(self.claimed)));
+            }
+            Step::Session(socket, input) => self.session(room, socket, input),
+            Step::SessionTime(socket) => {
+                if self.jobs.get_mut(&socket).is_some_and(|job| job.timer.rings(room.now)) {
+                    self.session(room, socket, Input::Time);
+                }
+            }
+            Step::TestEnds(Some(socket), lease) => {
+                if let Some(job) = self.jobs.get_mut(&socket) {
+                    job.host.test_ends(room, lease);
+                }
+            }
+            Step::Pool(Some(socket), event) => self.host_reports(room, socket, event),
+            Step::CleanedUp(socket) => {
+                self.jobs.remove(&socket);
+                let link = room.endpoint(socket).id;
+                room.post(Step::Sharing(sharing::Input::JobEnded(link)));
+                room.post(Step::Queue(queue::Input::SessionEnded(link)));
+            }
+            other => unreachable!("{other:?} in a daemon"),
+        }
+    }
+
+    fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
+        let (link, key) = (room.endpoint(socket).id, key(room.endpoint(socket).remote));
+        let trusted = self.trusted.contains(key);
+        match (news, self.jobs.contains_key(&socket)) {
+            (News::Up(..), _) => self.queue(room, queue::Input::Arrived { link, key }),
+            (News::Work(message), false) => {
+                self.queue(room, queue::Input::Message { link, message, trusted });
+            }
+            (News::Ended(_), false) => self.queue(room, queue::Input::LinkEnded(link)),
+            (News::Work(WorkMessage::Withdraw(_)), true) if lie(room) == Some(Lie::Babbles) => {}
+            (News::Work(message), true) => self.session(room, socket, Input::Said(message)),
+            (News::Ended(end), true) => self.session(room, socket, Input::LinkEnded(end.to_string())),
+            (News::Suspected(_) | News::Status(_), _) => {}
+        }
+    }
+
+    fn tell_sessions(&self, room: &mut Room, input: impl Fn() -> Input) {
+        self.jobs.keys().for_each(|socket| room.post(Step::Session(*socket, input())));
+    }
+
+    fn queue(&mut self, room: &mut Room, input: queue::Input) {
+        use queue::Effect::*;
+        for effect in effects(|out| self.queue.handle(input, out)) {
+            match effect {
+                TellAhead { link, ahead } => say(room, socket(link), WorkMessage::Queue { ahead }),
+                TellDraining(link) => say(room, socket(link), WorkMessage::Draining),
+                Begin(link) => self.begin(room, socket(link)),
+                Give { .. } => unreachable!("no blob is large"),
+                Refuse { link, reason } => {
+                    say(room, socket(link), WorkMessage::Refused { reason: reason.into() });
+                    room.close(socket(link), reason.into());
+                }
+                Close { link, reason } => room.close(socket(link), reason),
+                Others(others) => self.tell_sessions(room, || Input::Others(others)),
+                Drain(on) => self.tell_sessions(room, || Input::Drain(on)),
+                RefuseSession(link) => {
+                    room.post(Step::Session(socket(link), Input::Refuse(KEY_NOT_TRUSTED.into())));
+                }
+                StopSession(reason) => self.tell_sessions(room, || Input::Stop(reason.clone())),
+                Drained => room.post(Step::Shutdown),
+                Load(load) => {
+                    let load = self::Load { draining: load.draining, ..Default::default() };
+                    room.post(Step::Status(status::Input::OwnLoad(load)));
+                }
+            }
+        }
+    }
+
+    fn begin(&mut self, room: &mut Room, socket: Socket) {
+        let (client, own) = (key(room.endpoint(socket).remote), key(room.here));
+        let policy = AdmissionPolicy { client, own, exporter: exporter(socket), host: Arc::default() };
+        let session = Session::new(room.now, policy, Patience::default(), self.sharing.share().slots);
+        self.jobs.insert(socket, Job { session, timer: Timer::default(), host: Pool::default() });
+        say(room, socket, WorkMessage::Queue { ahead: 0 });
+        self.session(room, socket, Input::Time);
+    }
+
+    fn host_reports(&mut self, room: &mut Room, socket: Socket, event: ExecutorEventKind) {
+        let Some(job) = self.jobs.get_mut(&socket) else { return };
+        let input = match event {
+            ExecutorEventKind::Ready { .. } => {
+                job.host = Pool::new(Some(socket), room.plan.machines[room.here].slots);
+                Input::Prepared
+            }
+            ExecutorEventKind::Started { lease, name, .. } => {
+                self.check_start(room, socket);
+                Input::Started { lease: lease.0, name }
+            }
+            ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
+            ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
+            other => unreachable!("{other:?} from a job host"),
+        };
+        self.session(room, socket, input);
+    }
+
+    /// Checks the invariants of a peer after a test of this job has started.
+    fn check_start(&self, room: &mut Room, socket: Socket) {
+        let (here, client) = (room.here, room.endpoint(socket).remote);
+        let may = self.trusted.contains(key(client)) || room.time < self.last_distrust + GRACE;
+        assert!(may, "untrusted: m{here} starts a test of m{client}");
+        let cases = || self.jobs.values().flat_map(|job| &job.host.running).map(|running| &running.case);
+        let slots = room.plan.machines[here].slots;
+        assert!(cases().count() <= slots.into(), "capacity: m{here} runs more than {slots} tests");
+        assert!(cases().filter(|case| case.heavy).count() <= 1, "capacity: m{here} runs two HEAVY tests");
+        assert!(
+            cases().filter(|case| case.group.is_some()).count() <= 1,
+            "capacity: m{here} runs two of a group"
+        );
+    }
+
+    fn session(&mut self, room: &mut Room, socket: Socket, input: Input) {
+        let Some(job) = self.jobs.get_mut(&socket) else { return };
+        let is_honest_talk = matches!(input, Input::Said(_)) && room.machine().lie.is_none();
+        for effect in effects(|out| job.session.handle(room.now, input, out)) {
+            if is_honest_talk && let Effect::Send(WorkMessage::Refused { reason }) = &effect {
+                panic!("protocol: m{} refuses an honest client: {reason}", room.here);
+            }
+            job.perform(room, socket, effect);
+        }
+        room.wake(job.timer.set(job.session.deadline()), Step::SessionTime(socket));
+    }
+}
+
+impl Job {
+    fn perform(&mut self, room: &mut Room, socket: Socket, effect: Effect) {
+        let (link, client) = (room.endpoint(socket).id, room.endpoint(socket).remote);
+        let answer = |room: &mut Room, input| room.within(DISK, Step::Session(socket, input));
+        match effect {
+            Effect::Send(message) => say(room, socket, message),
+            Effect::Admitted(_) => {}
+            Effect::Survey if room.machine().inputs.contains(&client) => {
+                answer(room, Input::Surveyed(Vec::new()));
+            }
+            Effect::Survey => answer(room, Input::Surveyed(vec![Digest::of(b"")])),
+            Effect::Store(_) | Effect::Prepare if room.is_disk_full() => {
+                // The room may be taken by other jobs; the client may then come back.
+                let input = if room.dice.bool() { Input::Stop } else { Input::Broken };
+                answer(room, input(NO_SPACE.into()));
+            }
+            Effect::Store(_) => {
+                room.machine().inputs.insert(client);
+                answer(room, Input::Stored { left: 0 });
+            }
+            Effect::Fetch { .. } => unreachable!("no blob is large"),
+            Effect::Prepare if std::mem::take(&mut room.machine().damaged) => {
+                room.machine().inputs.remove(&client);
+                answer(room, Input::Lacking);
+            }
+            Effect::Prepare => {
+                room.within(DISK, Step::Pool(Some(socket), ExecutorEventKind::Ready { credit: 0 }));
+            }
+            Effect::Demand(demand) => {
+                if let Demand::Ready(_) = demand {
+                    room.post(Step::Queue(queue::Input::Ready(link)));
+                }
+                room.post(Step::Sharing(sharing::Input::Job(link, demand)));
+            }
+            Effect::Run(lease) => self.host.run(room, LeaseId(lease.lease), lease.case),
+            Effect::Withdraw(leases) => self.host.withdraw(room, |lease| leases.contains(&lease.0)),
+            Effect::Recall => {
+                for Execution { lease, case, .. } in self.host.waiting.drain(..).rev() {
+                    room.post(Step::Session(
+                        socket,
+                        Input::Recalled { lease: lease.0, case: Box::new(case) },
+                    ));
+                }
+            }
+            Effect::Close(reason) => room.close(socket, reason),
+            Effect::Over(_) => {
+                self.host.waiting.clear();
+                room.post(Step::Queue(queue::Input::SessionEnding(link)));
+                room.within(DISK, Step::CleanedUp(socket));
+            }
+        }
+    }
+}
