@@ -32,7 +32,7 @@ pub struct PeerJson<'a> {
     present: bool,
     /// Milliseconds since its last datagram.
     heard_ms_ago: Option<u64>,
-    /// none, dialling, up, silent or down.
+    /// none, spare, dialling, up, silent or down.
     link: &'static str,
     /// Why the link is down.
     link_reason: Option<&'a str>,
@@ -90,6 +90,7 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             heard_ms_ago: peer.heard,
             link: match &peer.link {
                 LinkView::None => "none",
+                LinkView::Spare => "spare",
                 LinkView::Dialling => "dialling",
                 LinkView::Up { suspected: false } => "up",
                 LinkView::Up { suspected: true } => "silent",
@@ -109,9 +110,14 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
     }
 }
 
-/// Whether the peer trusts this machine: its statements say so, or the link is up, which needs trust on both sides.
+/// Whether the peer trusts this machine: its statements say so, or a link has shown it, which needs trust on both sides.
 pub fn trusts_me(peer: &PeerView) -> bool {
-    !peer.trusts_me.is_empty() || matches!(peer.link, LinkView::Up { .. })
+    !peer.trusts_me.is_empty() || matches!(peer.link, LinkView::Up { .. }) || is_on_demand(peer)
+}
+
+/// Whether the peer is usable without a link.
+pub fn is_on_demand(peer: &PeerView) -> bool {
+    peer.link == LinkView::Spare && peer.obstacle.is_none()
 }
 
 /// Whether the peer has refused a link because it does not trust this machine.
@@ -180,7 +186,11 @@ fn row(peer: &PeerView) -> [String; 4] {
         .address
         .as_deref()
         .map(|text| text.parse().map_or_else(|_| text.to_owned(), |address| shown_address(&address)));
-    let ready = || peer.load.map_or_else(|| "ready".to_owned(), |load| format!("ready, {}", busy(load)));
+    let ready = || match peer.load {
+        Some(load) => format!("ready, {}", busy(load)),
+        None if is_on_demand(peer) => link(peer),
+        None => "ready".to_owned(),
+    };
     let jobs = peer.jobs.map(jobs).unwrap_or_default();
     let refusing = || constant_refusal(peer).map(|last| format!("refuses every run: {}", last.reason));
     let state = unusable(peer).or_else(refusing).unwrap_or_else(ready);
@@ -220,6 +230,7 @@ fn paragraph(peer: &PeerView) -> String {
     line(&match (unusable(peer), constant_refusal(peer)) {
         (Some(why), _) => format!("not usable: {why}"),
         (None, Some(last)) => format!("refuses every run ({} in a row)", last.in_a_row),
+        (None, None) if is_on_demand(peer) => "usable, as far as is known without a link".to_owned(),
         (None, None) => "usable".to_owned(),
     });
     if let Some(RunRefusal { time, reason, .. }) = &peer.refusal {
@@ -276,6 +287,7 @@ fn trust(peer: &PeerView) -> String {
 fn link(peer: &PeerView) -> String {
     let link = match &peer.link {
         LinkView::None => "not connected".to_owned(),
+        LinkView::Spare => "not connected until it is needed".to_owned(),
         LinkView::Dialling => "connecting".to_owned(),
         LinkView::Up { suspected: false } => "connected".to_owned(),
         LinkView::Up { suspected: true } => "connected, but not responding".to_owned(),

@@ -182,3 +182,12 @@ fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
     assert!(peers::text(&known, false).ends_with(end));
     assert!(peers::table(&known).ends_with("  refuses every run: no space\n"));
 }
+
+#[test]
+fn a_spare_peer_is_usable_but_not_shown_as_ready() {
+    let known = [usable(), PeerView { link: LinkView::Spare, load: None, heard: Some(40_000), ..usable() }];
+    let status = status::text(&overview(), &known, SystemTime::UNIX_EPOCH, false);
+    assert!(status.contains("1 of 2 peers ready, 1 more on demand\n"), "{status}");
+    assert!(status.ends_with("  not connected until it is needed; last seen 40 s ago\n"), "{status}");
+    assert!(peers::text(&known, false).ends_with("  usable, as far as is known without a link\n"));
+}

@@ -157,11 +157,13 @@ pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: b
         line("warning", warning);
     }
     let peers: &[PeerView] = &peers.iter().filter(|peer| !peer.replaced).cloned().collect::<Vec<_>>();
-    let usable = peers.iter().filter(|peer| peer.obstacle.is_none()).count();
+    let spare = peers.iter().filter(|peer| peers::is_on_demand(peer)).count();
+    let ready = peers.iter().filter(|peer| peer.obstacle.is_none()).count() - spare;
+    let more = if spare > 0 { format!(", {spare} more on demand") } else { String::new() };
     let list = if verbose { peers::text(peers, false) } else { peers::table(peers) };
     text.push_str(&match peers.len() {
         0 => format!("\n{}", peers::NOBODY),
-        known => format!("\n{usable} of {known} peers ready\n\n{list}"),
+        known => format!("\n{ready} of {known} peers ready{more}\n\n{list}"),
     });
     if verbose {
         text.push_str(&refusals(overview, now));

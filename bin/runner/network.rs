@@ -20,7 +20,7 @@ use flotilla_actors::run::proxy::{PeerNames, Target};
 use flotilla_actors::trust::{Ledger, Policy};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
-use flotilla_messages::port::local::{PeerView, Question, TestDuration};
+use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_suites::{Inputs, Outside, Products, RESERVED};
 
@@ -286,14 +286,15 @@ struct DaemonUnavailable {
     reason: String,
 }
 
-/// Peers in the order in which they are dialled: the least busy first; of equally busy ones, the fastest.
+/// Peers in the order in which they are dialled: the least busy first; of equally busy ones, the fastest. A spare
+/// peer may be busy or gone, so it comes after those that are known to be idle.
 fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     let mut peers: Vec<&PeerView> = peers.iter().collect();
     peers.sort_by_key(|peer| {
         let load = peer.load.unwrap_or_default();
         // The peer is shared with the clients that are there, so they count most.
         let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
-        (busy, Reverse(peer.performance.unwrap_or(0)), Reverse(peer.jobs))
+        (busy, peer.link == LinkView::Spare, Reverse(peer.performance.unwrap_or(0)), Reverse(peer.jobs))
     });
     peers.into_iter()
 }
@@ -415,7 +416,6 @@ fn no_answer(address: &Endpoint, patience: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::port::local::LinkView;
     use flotilla_messages::port::status::Load;
 
     use super::*;

@@ -240,6 +240,11 @@ impl SignedStatement {
         Ok(Self { content: Arc::new(content), issuer, bytes: bytes.into() })
     }
 
+    /// Returns the issuer that these bytes name. Nothing is verified.
+    pub fn claimed_issuer(bytes: &[u8]) -> Option<Fingerprint> {
+        Some(Fingerprint::of(&key_of_bytes(bytes.first_chunk()?).ok()?))
+    }
+
     /// [`open`](Self::open), then [`check_time`](Self::check_time).
     ///
     /// # Errors

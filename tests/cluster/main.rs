@@ -20,6 +20,7 @@ mod liar;
 mod liars;
 mod local;
 mod manners;
+mod mesh;
 mod own_suites;
 mod ports;
 mod redial;

@@ -12,7 +12,10 @@ use flotilla_messages::wire::{SUPPORTED_VERSIONS, Versions};
 use crate::daemon::work::WorkSettings;
 use crate::net::discovery::Network;
 use crate::net::link::{Quotas, Timing};
-use crate::trust::Policy;
+use crate::trust::{MOST_TRUSTED, Policy};
+
+/// The number of machines that discovery remembers by default, beyond those that can be trusted.
+const ROOM_FOR_STRANGERS: usize = 2000;
 
 /// The settings of a daemon. For port 0, the system chooses a port.
 #[derive(Clone, Debug)]
@@ -79,7 +82,11 @@ pub struct UdpSettings {
 
 impl Default for UdpSettings {
     fn default() -> Self {
-        Self { network: Network::default(), static_peers: Vec::new(), capacity: 4096 }
+        Self {
+            network: Network::default(),
+            static_peers: Vec::new(),
+            capacity: MOST_TRUSTED + ROOM_FOR_STRANGERS,
+        }
     }
 }
 

@@ -143,6 +143,7 @@ impl Daemon {
             trust.clone(),
             status.address().recipient(),
             status.address().recipient(),
+            status.address().recipient(),
             watch("PeerRegistry"),
         ));
         let dependencies = PairingDependencies {

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::Fingerprint;
 
+/// The number of approvals that a search allows for each key that it may reach.
+pub const MEAN_APPROVALS: usize = 100;
+
 /// How a key was reached: by a shortest chain. Among several shortest ones, the chain through the lowest fingerprints
 /// counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +24,8 @@ pub struct Closure {
 
 impl Closure {
     /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. An approval reaches the key
-    /// that it `stands_for`, if any. Stops at `most` keys; the nearest keys are always among them.
+    /// that it `stands_for`, if any. Stops at `most` keys, or earlier if they have [`MEAN_APPROVALS`] times as many
+    /// approvals; the nearest keys are always among them.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,
@@ -30,15 +34,27 @@ impl Closure {
         most: usize,
     ) -> Self {
         let mut closure = Self::default();
+        let mut spent = 0;
+        let mut take = |key: &Fingerprint, step, level: &mut BTreeSet<Fingerprint>| {
+            if closure.steps.len() < most
+                && spent < most * MEAN_APPROVALS
+                && let Some(key) = stands_for(key)
+                && !closure.contains(&key)
+            {
+                spent += approvals(&key).unwrap_or_default().len();
+                closure.steps.insert(key, step);
+                level.insert(key);
+            }
+        };
         let mut level: BTreeSet<Fingerprint> = BTreeSet::new();
         for root in roots {
-            closure.step(root, Step { through: None, depth: 1 }, &stands_for, most, &mut level);
+            take(&root, Step { through: None, depth: 1 }, &mut level);
         }
         for depth in 2..=depth {
             let mut next = BTreeSet::new();
             for through in &level {
                 for key in approvals(through).unwrap_or_default() {
-                    closure.step(*key, Step { through: Some(*through), depth }, &stands_for, most, &mut next);
+                    take(key, Step { through: Some(*through), depth }, &mut next);
                 }
             }
             if next.is_empty() {
@@ -47,23 +63,6 @@ impl Closure {
             level = next;
         }
         closure
-    }
-
-    fn step(
-        &mut self,
-        key: Fingerprint,
-        step: Step,
-        stands_for: impl Fn(&Fingerprint) -> Option<Fingerprint>,
-        most: usize,
-        level: &mut BTreeSet<Fingerprint>,
-    ) {
-        if self.steps.len() < most
-            && let Some(key) = stands_for(&key)
-            && !self.steps.contains_key(&key)
-        {
-            self.steps.insert(key, step);
-            level.insert(key);
-        }
     }
 
     /// Whether the key was reached.
@@ -136,6 +135,13 @@ mod tests {
         let three = reach(&[], 9, 3);
         assert!(three.contains(&key(2)) && three.contains(&key(4)), "the nearest ones");
         assert_eq!(three.keys().count(), 3);
+    }
+
+    #[test]
+    fn keys_with_many_approvals_take_the_room_of_several() {
+        let many = [key(1); 2 * MEAN_APPROVALS];
+        let closure = Closure::reach((1..9).map(key), |_| Some(&many[..]), |key| Some(*key), 9, 6);
+        assert_eq!(closure.keys().count(), 3);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! Time is an argument, in seconds since 1970. Equal inputs give equal effects.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
@@ -20,7 +21,7 @@ pub const RENEWAL: u64 = 24 * 60 * 60;
 
 /// Maximum number of keys that are trusted at a time; the nearest ones come first. Bounds what one careless or hostile
 /// peer can make every other machine remember.
-pub const MOST_TRUSTED: usize = 2048;
+pub const MOST_TRUSTED: usize = 10_000;
 
 /// Maximum number of statements kept of untrusted keys that trust this machine. They are kept in memory only.
 pub const MOST_STRANGERS: usize = 64;
@@ -136,8 +137,8 @@ pub struct Core {
     serial: u64,
     live: BTreeSet<Fingerprint>,
     pub(super) trusted: Closure,
-    /// When `apply_changes` last ran, in seconds since 1970; `None` if something has changed since.
-    pub(super) applied_at: Option<u64>,
+    /// The seconds since 1970 for which `trusted` holds and nothing is due; `None` if something has changed.
+    pub(super) settled: Option<Range<u64>>,
 }
 
 impl Core {
@@ -161,7 +162,7 @@ impl Core {
             serial: 0,
             live: BTreeSet::new(),
             trusted: Closure::default(),
-            applied_at: None,
+            settled: None,
         };
         core.approvals.remove(&own_fingerprint);
         core.barred.remove(&own_fingerprint);
@@ -190,7 +191,7 @@ impl Core {
             Input::Revoke(key) => self.revoke(key, effects),
             Input::Policy(policy) => {
                 self.policy = policy;
-                self.applied_at = None;
+                self.settled = None;
                 Ok(())
             }
             Input::Statement { from, statement } => self.statement(now, from, statement, effects),
@@ -269,8 +270,11 @@ impl Core {
         self.issued.as_ref()
     }
 
-    /// Returns the next time, in seconds since 1970, at which something changes without any other input.
+    /// Returns the next time, in seconds since 1970, at which something may change without any other input.
     pub fn deadline(&self, now: u64) -> Option<u64> {
+        if let Some(settled) = self.settled.as_ref().filter(|settled| settled.contains(&now)) {
+            return Some(settled.end);
+        }
         let renewal = self.issued.iter().map(|issued| issued.issued.saturating_add(RENEWAL));
         let turns = self.statements.values().chain(self.strangers.values()).flat_map(|statement| {
             let content = statement.content();
@@ -295,12 +299,12 @@ impl Core {
                 return Err(Refusal::TooManyApprovals);
             }
             self.approvals.insert(name, key);
-            self.applied_at = None;
+            self.settled = None;
             effects.push(Effect::Store(TrustRecord::Approval(key)));
         }
         // The bar is removed last: if the machine stops in between, the key is still barred.
         if self.barred.remove(&name) {
-            self.applied_at = None;
+            self.settled = None;
             effects.push(Effect::Store(TrustRecord::NoBar(name)));
         }
         Ok(())
@@ -312,7 +316,7 @@ impl Core {
         }
         // The bar is added first: if the machine stops in between, the key is already barred.
         if self.barred.insert(key) {
-            self.applied_at = None;
+            self.settled = None;
             effects.push(Effect::Store(TrustRecord::Bar(key)));
         }
         if self.approvals.remove(&key).is_some() {
@@ -353,10 +357,17 @@ impl Core {
                 return Err(Refusal::Older { issuer, serial, held: held_serial });
             }
         }
+        if let Some(settled) = &mut self.settled {
+            settled.end = settled.end.min(statement.content().expires);
+        }
         if self.trusted.contains(&issuer) || self.statements.contains_key(&issuer) {
             let to: Vec<_> =
                 self.live.iter().copied().filter(|key| *key != issuer && Some(*key) != from).collect();
+            let changes_chains = !self.changes_no_chain(now, &statement);
             self.keep(statement.clone(), effects);
+            if changes_chains || self.excess_approvals() > 0 {
+                self.settled = None;
+            }
             if self.trusted.contains(&issuer) && !to.is_empty() {
                 effects.push(Effect::Push { to, statement });
             }
@@ -441,17 +452,18 @@ impl Core {
 
     fn link_up(&mut self, now: u64, key: Fingerprint, effects: &mut Vec<Effect>) {
         if !self.trusted.contains(&key) {
-            effects.push(Effect::Close { key, reason: self.obstacle(now, &self.whole(now), &key) });
+            effects.push(Effect::Close { key, reason: self.obstacle(&self.whole(now), &key) });
         } else if self.live.insert(key) {
             effects.push(Effect::Introduce(key));
         }
     }
 
     /// Applies the consequences of everything that has changed since the last call, including the passing of time.
-    /// Returns at once if nothing has changed, so that a flood of refused inputs causes at most one search of the graph
-    /// a second.
+    /// Returns at once if nothing has changed, so that neither hints nor refused inputs cause a search of the graph.
     fn apply_changes(&mut self, now: u64, effects: &mut Vec<Effect>) {
-        if self.applied_at == Some(now) {
+        // Starts anew at `now`: what was accepted since may not be valid yet if the clock goes back.
+        if let Some(settled) = self.settled.take().filter(|settled| settled.contains(&now)) {
+            self.settled = Some(now..settled.end);
             return;
         }
         if self.publish_is_due(now) {
@@ -472,9 +484,9 @@ impl Core {
         self.replaced = self.replaced_in_reach(now);
         self.suspects = self.find_suspects();
         let lost: Vec<_> = before.keys().copied().filter(|key| !self.trusted.contains(key)).collect();
-        let whole = if lost.is_empty() { Closure::default() } else { self.whole(now) };
+        let whole = if lost.is_empty() { Default::default() } else { self.whole(now) };
         for key in &lost {
-            let reason = self.obstacle(now, &whole, key);
+            let reason = self.obstacle(&whole, key);
             effects.push(Effect::Distrust { key: *key, reason: reason.clone() });
             if self.live.remove(key) {
                 effects.push(Effect::Close { key: *key, reason });
@@ -488,7 +500,8 @@ impl Core {
             }
         }
         self.forget(now, effects);
-        self.applied_at = Some(now);
+        self.shed(now, self.excess_approvals(), effects);
+        self.settled = self.deadline(now).map(|end| now..end);
     }
 
     /// Computes the keys that valid statements reach at `now`, through chains of at most `depth` keys.
@@ -545,7 +558,6 @@ impl Core {
                 effects.push(Effect::Store(TrustRecord::NoStatement(first)));
             }
         }
-        self.applied_at = None;
         effects.push(Effect::Store(TrustRecord::Statement(statement.clone())));
         self.statements.insert(issuer, statement);
     }

@@ -13,6 +13,8 @@
 //! | `effect` | what the core decides |
 //! | `successors` | which keys were replaced, and why a thief gains nothing by replacing one |
 //! | `rotation` | which handovers the core keeps |
+//! | `news` | which statements change nothing, and which ones are missing |
+//! | `room` | how large all kept statements together may be |
 //! | `closure` | reachability, with chains |
 //! | `obstacle` | why a key is not trusted |
 //! | `refusal` | why an input was not accepted |
@@ -30,8 +32,10 @@ mod core;
 mod effect;
 pub mod identity;
 mod ledger;
+mod news;
 mod obstacle;
 mod refusal;
+mod room;
 mod rotation;
 #[cfg(test)]
 mod rotation_tests;
@@ -45,11 +49,12 @@ mod trusted_keys;
 pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, Policy, RENEWAL, State};
 pub use effect::{Effect, TrustRecord};
 pub use ledger::{Handled, Ledger};
+pub use news::Hearsay;
 pub use obstacle::Obstacle;
 pub use refusal::Refusal;
 pub use standing::Standing;
 pub use store::{
-    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, Standings, StopTrustStore,
-    TrustInput, TrustOrder, TrustStore, follows,
+    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, GetUnconfirmed, Standings,
+    StopTrustStore, TrustInput, TrustOrder, TrustStore, follows,
 };
 pub use trusted_keys::TrustedKeys;

@@ -64,7 +64,7 @@ impl Core {
         }
         self.successors.insert(handover.clone());
         self.strangers.remove(&old);
-        self.applied_at = None;
+        self.settled = None;
         effects.push(Effect::Store(TrustRecord::Handovers(old, self.successors.of(&old).to_vec())));
         effects.push(Effect::Spread(handover));
     }

@@ -27,20 +27,29 @@ pub struct Standing {
     pub inherits: Option<Fingerprint>,
 }
 
+/// What explains why keys are not trusted; computed once for all of them.
+#[derive(Default)]
+pub(super) struct WholeGraph {
+    /// The keys that would be trusted if chains could have any length.
+    reached: Closure,
+    /// The trusted keys whose statements are not valid now.
+    stale: Vec<Fingerprint>,
+}
+
 impl Core {
     /// Returns the standing of every known key except this machine's own, in order of fingerprint.
     pub fn standings(&self, now: u64) -> Vec<Standing> {
         let mut keys: BTreeSet<Fingerprint> = self.approvals.keys().copied().collect();
         keys.extend(self.barred.iter().chain(self.statements.keys()).chain(self.strangers.keys()));
         let whole = self.whole(now);
-        keys.extend(whole.keys());
+        keys.extend(whole.reached.keys());
         keys.extend(self.replaced.keys().chain(self.suspects.keys()));
         keys.remove(&self.own_fingerprint);
         let backwards = self.backwards(now);
         keys.into_iter()
             .map(|key| Standing {
                 key,
-                trust: self.trusted.chain(&key).ok_or_else(|| self.obstacle(now, &whole, &key)),
+                trust: self.trusted.chain(&key).ok_or_else(|| self.obstacle(&whole, &key)),
                 trusts_me: self.trusts_me(&backwards, &key),
                 barred: self.barred.contains(&key),
                 inherits: self.inherits(&key),
@@ -48,14 +57,15 @@ impl Core {
             .collect()
     }
 
-    /// Computes the keys that would be trusted if chains could have any length. Shows which keys only the policy
-    /// excludes.
-    pub(super) fn whole(&self, now: u64) -> Closure {
-        self.closure(now, u32::MAX)
+    /// Computes which keys only the policy or the time excludes.
+    pub(super) fn whole(&self, now: u64) -> WholeGraph {
+        let is_stale = |key: &Fingerprint| self.held(key).is_some_and(|held| held.check_time(now).is_err());
+        let stale = self.trusted.keys().copied().filter(is_stale).collect();
+        WholeGraph { reached: self.closure(now, u32::MAX), stale }
     }
 
-    /// Returns why this key is not trusted, given that it is not. `whole` is [`whole`](Self::whole) at the same `now`.
-    pub(super) fn obstacle(&self, now: u64, whole: &Closure, key: &Fingerprint) -> Obstacle {
+    /// Returns why this key is not trusted, given that it is not.
+    pub(super) fn obstacle(&self, whole: &WholeGraph, key: &Fingerprint) -> Obstacle {
         if let Some(obstacle) = self.withdrawal(key) {
             return obstacle;
         }
@@ -65,7 +75,7 @@ impl Core {
         if let Some(obstacle) = self.suspects.get(key) {
             return obstacle.clone();
         }
-        if let Some(keys) = whole.depth(key) {
+        if let Some(keys) = whole.reached.depth(key) {
             let limit = self.policy.limit();
             return if self.policy.transitive {
                 Obstacle::TooDeep { keys, limit }
@@ -73,16 +83,13 @@ impl Core {
                 Obstacle::ChainsOff
             };
         }
-        let stale = self.trusted.keys().find(|issuer| {
-            self.statements
-                .get(issuer)
-                .is_some_and(|statement| statement.approves(key) && statement.check_time(now).is_err())
-        });
+        let stale =
+            whole.stale.iter().find(|issuer| self.held(issuer).is_some_and(|held| held.approves(key)));
         stale.map_or(Obstacle::NotApproved, |issuer| Obstacle::Stale(*issuer))
     }
 
     /// Computes which keys trust this machine: the same search, from this machine's key and along approvals in reverse.
-    fn backwards(&self, now: u64) -> Closure {
+    pub(super) fn backwards(&self, now: u64) -> Closure {
         let mut approvers: BTreeMap<Fingerprint, Vec<Fingerprint>> = BTreeMap::new();
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
             if statement.check_time(now).is_ok() && !self.successors.is_replaced(issuer) {

@@ -16,6 +16,7 @@ use serde_bytes::ByteBuf;
 use super::core::{Input, MOST_TRUSTED};
 use super::effect::Effect;
 use super::ledger::{Handled, Ledger};
+use super::news::Hearsay;
 use super::obstacle::Obstacle;
 use super::refusal::Refusal;
 use super::standing::Standing;
@@ -196,6 +197,11 @@ pub enum TrustInput {
 #[derive(Message)]
 #[rtype(result = "Vec<ByteBuf>")]
 pub struct GetStatements(pub Vec<Fingerprint>);
+
+/// Requests what [`Core::unconfirmed`](super::Core::unconfirmed) says about these peers.
+#[derive(Message)]
+#[rtype(result = "Vec<(u32, Fingerprint)>")]
+pub struct GetUnconfirmed(pub Vec<Hearsay>);
 
 /// Requests the state of trust of every known key.
 #[derive(Message)]
@@ -508,6 +514,8 @@ impl Handler<TrustInput> for TrustStore {
 
     fn handle(&mut self, heard: TrustInput, context: &mut Self::Context) {
         let (from, input) = match heard {
+            // Each neighbour sends a copy. Copies must not use up the pace of their issuer.
+            TrustInput::Statement { bytes, .. } if self.ledger.core().holds(&bytes) => return,
             TrustInput::Statement { from, bytes } => match SignedStatement::open(&bytes) {
                 Ok(statement) if !self.in_pace(statement.issuer()) => {
                     return self.ask_later(from, statement.issuer(), context);
@@ -544,6 +552,14 @@ impl Handler<GetStatements> for TrustStore {
     fn handle(&mut self, GetStatements(issuers): GetStatements, _: &mut Self::Context) -> Self::Result {
         let held = issuers.iter().take(MOST_ISSUERS).filter_map(|issuer| self.ledger.statement(issuer));
         MessageResult(held.map(|statement| ByteBuf::from(statement.bytes())).collect())
+    }
+}
+
+impl Handler<GetUnconfirmed> for TrustStore {
+    type Result = Vec<(u32, Fingerprint)>;
+
+    fn handle(&mut self, GetUnconfirmed(peers): GetUnconfirmed, _: &mut Self::Context) -> Self::Result {
+        self.ledger.core().unconfirmed(unix_seconds(), &peers)
     }
 }
 

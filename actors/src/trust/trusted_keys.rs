@@ -19,6 +19,11 @@ impl TrustedKeys {
         self.0.read().unwrap_or_else(PoisonError::into_inner).contains(&key)
     }
 
+    /// Returns the number of keys.
+    pub fn count(&self) -> usize {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
     /// Replaces the content of the set with these keys.
     pub fn replace(&self, keys: impl IntoIterator<Item = Fingerprint>) {
         let keys = keys.into_iter().collect();

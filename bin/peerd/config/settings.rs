@@ -6,9 +6,9 @@ use std::num::{NonZeroU16, NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_actors::daemon::UdpSettings;
 use flotilla_actors::execution::confine::JobNetwork;
 use flotilla_actors::execution::limits::JobLimits;
-use flotilla_actors::net::discovery::Network;
 use flotilla_actors::trust::Policy;
 use flotilla_messages::Extent;
 use log::LevelFilter;
@@ -288,7 +288,7 @@ impl Default for Status {
 
 impl Default for Discovery {
     fn default() -> Self {
-        let network = Network::default();
+        let UdpSettings { network, capacity, .. } = UdpSettings::default();
         Self {
             enabled: true,
             port: NonZeroU16::new(network.port).unwrap_or(NonZeroU16::MIN),
@@ -296,7 +296,7 @@ impl Default for Discovery {
             group_v6: network.group_v6,
             interfaces: Vec::new(),
             peers: Vec::new(),
-            capacity: NonZeroUsize::new(4096).unwrap_or(NonZeroUsize::MIN),
+            capacity: NonZeroUsize::new(capacity).unwrap_or(NonZeroUsize::MIN),
             name: None,
         }
     }

@@ -359,6 +359,8 @@ pub struct HeardView {
 pub enum LinkView {
     /// There is no link, and none is being made.
     None,
+    /// There is no link, because one of the two daemons has too many peers to link to all. That is no obstacle.
+    Spare,
     /// A link is being made.
     Dialling,
     /// The link is up.

@@ -6,26 +6,32 @@ use std::time::{Duration, Instant};
 use actix::fut::{ready, wrap_future};
 use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture,
+    ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{HeardView, PeerView};
 use flotilla_messages::wire::Versions;
 use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 
 use super::core::{Core, Effect, Input};
+use super::neighbours::TICK;
+use super::table::PeerRecord;
 use super::twins::replaced_but_present;
 use super::view::{Viewpoint, view};
 use crate::daemon::DaemonEvent;
-use crate::daemon::status::{DialPeer, Doubt, LinkReport};
+use crate::daemon::status::{BoundLinks, DialPeer, Doubt, LinkReport};
 use crate::kit::{DeathWatch, reactor_now, unix_seconds};
 use crate::net::discovery::{Census, Discovery, GetCensus, Notice, OwnState};
 use crate::net::membership::Peer;
-use crate::trust::{Decision, GetStandings, Standings, TrustInput, TrustStore, TrustedKeys};
+use crate::trust::{Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys};
 
 /// The time between two checks of Work ports that did not answer.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a Work port may take to answer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long [`GetWorkAddress`] waits for a link to a spare peer.
+const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The registry of all peers. Has trusted peers dialled.
 pub struct PeerRegistry {
@@ -35,6 +41,9 @@ pub struct PeerRegistry {
     trust: Addr<TrustStore>,
     dial: Recipient<DialPeer>,
     doubt: Recipient<Doubt>,
+    bound: Recipient<BoundLinks>,
+    /// The requests for the addresses of spare peers that are being dialled.
+    awaited: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
     discovery: Option<Addr<Discovery>>,
     watch: DeathWatch<DaemonEvent>,
 }
@@ -78,7 +87,8 @@ pub struct PeerSnapshot {
 #[rtype(result = "Option<[u8; 32]>")]
 pub struct GetHeardKey(pub Fingerprint);
 
-/// Requests the address of a peer's Work port, if a link proves that the peer is on that host.
+/// Requests the address of a peer's Work port, if a link proves that the peer is on that host. A spare peer is
+/// dialled for that.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<SocketAddr>")]
 pub struct GetWorkAddress(pub Fingerprint);
@@ -129,15 +139,31 @@ impl PeerRegistry {
         trust: Addr<TrustStore>,
         dial: Recipient<DialPeer>,
         doubt: Recipient<Doubt>,
+        bound: Recipient<BoundLinks>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
         let ThisMachine { own, versions, state } = machine;
-        Self { own, core: Core::new(versions, state), trusted, trust, dial, doubt, discovery: None, watch }
+        let core = Core::new(versions, state).seeded(fastrand::u64(..));
+        Self { own, core, trusted, trust, dial, doubt, bound, awaited: Vec::new(), discovery: None, watch }
+    }
+
+    /// Answers the requests for addresses whose peers are not spare, or no longer.
+    fn answer_awaited(&mut self) {
+        let table = self.core.table();
+        let is_spare = |key: &Fingerprint| table.get(key).is_some_and(PeerRecord::is_spare);
+        for (key, answer) in self.awaited.extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
+        {
+            let _ = answer
+                .send(table.get(&key).filter(|seen| seen.is_linked()).and_then(PeerRecord::work_address));
+        }
     }
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         let mut effects = Vec::new();
-        self.core.handle(Instant::now(), input, &mut effects);
+        for input in [Input::TrustedCount(self.trusted.count()), input] {
+            self.core.handle(Instant::now(), input, &mut effects);
+        }
+        self.answer_awaited();
         for effect in effects {
             match effect {
                 Effect::Dial { key, addresses } => self.dial.do_send(DialPeer { key, addresses }),
@@ -148,6 +174,13 @@ impl PeerRegistry {
                     if let Some(discovery) = &self.discovery {
                         discovery.do_send(feedback);
                     }
+                }
+                Effect::Bound(bounded) => self.bound.do_send(BoundLinks(bounded)),
+                Effect::Confirm(peers) => {
+                    let asked = wrap_future::<_, Self>(self.trust.send(GetUnconfirmed(peers)));
+                    context.spawn(asked.map(|keys, this, context| {
+                        this.handle(Input::Unconfirmed(keys.unwrap_or_default()), context);
+                    }));
                 }
                 Effect::Warn(line) => log::warn!(target: "registry", "{line}"),
                 Effect::Announce(state) => {
@@ -172,6 +205,7 @@ impl Actor for PeerRegistry {
     fn started(&mut self, context: &mut Self::Context) {
         // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed` later.
         context.set_mailbox_capacity(256);
+        context.run_interval(TICK, |this, context| this.handle(Input::Tick, context));
         context.run_interval(CHECK_INTERVAL, |this, context| this.handle(Input::CheckAgain, context));
     }
 }
@@ -215,7 +249,8 @@ impl Handler<Notice> for PeerRegistry {
             Notice::Missed => {
                 let Some(discovery) = &self.discovery else { return };
                 let census = wrap_future::<_, Self>(discovery.send(GetCensus));
-                context.spawn(census.map(|census, this, context| {
+                // Later notices wait: a peer that appears after the census must not count as gone.
+                context.wait(census.map(|census, this, context| {
                     if let Ok(census) = census {
                         this.handle(Input::Census(census.peers), context);
                     }
@@ -248,8 +283,12 @@ impl Handler<LinkReport> for PeerRegistry {
 impl Handler<Unresponsive> for PeerRegistry {
     type Result = ();
 
-    fn handle(&mut self, Unresponsive(key): Unresponsive, _: &mut Self::Context) {
-        self.doubt.do_send(Doubt(key));
+    fn handle(&mut self, Unresponsive(key): Unresponsive, context: &mut Self::Context) {
+        if self.core.table().get(&key).is_some_and(PeerRecord::is_spare) {
+            self.handle(Input::Needed(key), context);
+        } else {
+            self.doubt.do_send(Doubt(key));
+        }
     }
 }
 
@@ -286,10 +325,13 @@ impl Handler<GetHeardKey> for PeerRegistry {
 }
 
 impl Handler<GetWorkAddress> for PeerRegistry {
-    type Result = Option<SocketAddr>;
+    type Result = ResponseFuture<Option<SocketAddr>>;
 
-    fn handle(&mut self, GetWorkAddress(key): GetWorkAddress, _: &mut Self::Context) -> Self::Result {
-        self.core.table().get(&key).filter(|seen| seen.is_linked())?.work_address()
+    fn handle(&mut self, GetWorkAddress(key): GetWorkAddress, context: &mut Self::Context) -> Self::Result {
+        let (answer, answered) = oneshot::channel();
+        self.awaited.push((key, answer));
+        self.handle(Input::Needed(key), context);
+        Box::pin(async { tokio::time::timeout(LINK_TIMEOUT, answered).await.ok()?.ok()? })
     }
 }
 

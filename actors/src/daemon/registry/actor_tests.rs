@@ -12,8 +12,8 @@ use flotilla_messages::{Fingerprint, Presence};
 use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{GetPeers, PeerRegistry, Performance, ThisMachine, Unresponsive};
-use crate::daemon::status::{DialPeer, Doubt, LinkReport};
+use super::{GetPeers, GetWorkAddress, PeerRegistry, Performance, ThisMachine, Unresponsive};
+use crate::daemon::status::{BoundLinks, DialPeer, Doubt, LinkReport};
 use crate::kit::{DeathWatch, unix_seconds};
 use crate::net::discovery::{Notice, OwnState};
 use crate::net::membership::{Contact, Peer, Why};
@@ -47,6 +47,12 @@ impl Handler<Doubt> for Links {
     fn handle(&mut self, Doubt(key): Doubt, _: &mut Self::Context) {
         let _ = self.0.send(Request::Doubt(key));
     }
+}
+
+impl Handler<BoundLinks> for Links {
+    type Result = ();
+
+    fn handle(&mut self, _: BoundLinks, _: &mut Self::Context) {}
 }
 
 impl Handler<TrustOrder> for Links {
@@ -94,7 +100,7 @@ impl Host {
         let approve = Command::Approve(secret().verifying_key().to_bytes());
         trust.send(approve).await.unwrap().unwrap();
         trust.send(GetStandings).await.unwrap();
-        let (dial, doubt) = (links.clone().recipient(), links.recipient());
+        let (dial, doubt) = (links.clone().recipient(), links.clone().recipient());
         let state = OwnState { jobs: 1, ..OwnState::default() };
         let registry = registry.run(PeerRegistry::new(
             ThisMachine { own: Fingerprint([0; 32]), versions: SUPPORTED_VERSIONS, state },
@@ -102,6 +108,7 @@ impl Host {
             trust,
             dial,
             doubt,
+            links.recipient(),
             watch("registry"),
         ));
         Self { registry, heard, _home: dir }
@@ -136,7 +143,15 @@ fn peer(key: Fingerprint, boot: u64) -> Peer {
     };
     let addresses = vec!["10.0.0.2:0".parse().unwrap(), "10.0.0.1:0".parse().unwrap()];
     let last_heard = Instant::now();
-    Peer { fingerprint: key, key: key.0, presence, addresses, last_heard, contact: Contact::None }
+    Peer {
+        fingerprint: key,
+        key: key.0,
+        presence,
+        addresses,
+        last_heard,
+        contact: Contact::None,
+        distant: false,
+    }
 }
 
 fn linked(key: Fingerprint) -> [LinkReport; 2] {
@@ -193,4 +208,22 @@ async fn reports_of_runners_reach_links_and_users() {
     assert_eq!(host.heard.recv().await, Some(Request::Doubt(friend())));
     host.registry.send(Performance { key: friend(), permille: 700 }).await.unwrap();
     assert_eq!(host.view(friend()).await.performance, Some(700));
+}
+
+#[actix_rt::test]
+async fn the_address_of_a_spare_peer_is_given_only_after_a_link_has_proved_it() {
+    let mut host = Host::new().await;
+    tokio::time::pause();
+    host.report(LinkReport::Shown { key: friend(), view: LinkView::Spare }).await;
+    host.notice(Notice::Dial(peer(friend(), 1))).await;
+    assert_eq!(host.registry.send(GetWorkAddress(friend())).await.unwrap(), None);
+    assert!(matches!(host.heard.try_recv(), Ok(Request::DialPeer(..))));
+    let address = host.registry.send(GetWorkAddress(friend()));
+    for report in linked(friend()) {
+        host.report(report).await;
+    }
+    assert_eq!(address.await.unwrap(), "10.0.0.1:9992".parse().ok());
+    host.report(LinkReport::Shown { key: friend(), view: LinkView::Spare }).await;
+    let view = host.view(friend()).await;
+    assert_eq!((view.address.as_deref(), view.obstacle), (Some("10.0.0.1:9992"), None));
 }

@@ -9,12 +9,13 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::wire::Versions;
 
+use super::neighbours::Neighbours;
 use super::table::{PeerRecord, RegistryTable};
 use super::twins::Twins;
-use crate::daemon::status::LinkReport;
+use crate::daemon::status::{FULL_MESH, LinkReport};
 use crate::net::discovery::{LinkFeedback, OwnState};
 use crate::net::membership::{Peer, Why};
-use crate::trust::{Decision, Standing};
+use crate::trust::{Decision, Hearsay, Standing};
 
 /// What the registry receives.
 #[derive(Debug)]
@@ -84,6 +85,14 @@ pub enum Input {
     CheckAgain,
     /// Whether `peerd pair` runs on this machine.
     Pairing(bool),
+    /// This many keys are trusted. Comes before the other inputs that follow from a change.
+    TrustedCount(usize),
+    /// A [`TICK`](super::TICK) has passed.
+    Tick,
+    /// If this peer is spare, a link should show now whether and where it answers.
+    Needed(Fingerprint),
+    /// The answer to [`Effect::Confirm`].
+    Unconfirmed(Vec<(u32, Fingerprint)>),
 }
 
 /// What the registry does.
@@ -105,6 +114,10 @@ pub enum Effect {
     },
     /// Tell discovery about the result of a link, or that one is wanted.
     Feedback(LinkFeedback),
+    /// Tell the Status port whether the number of links is bounded from now on.
+    Bound(bool),
+    /// Ask trust which of these peers are [unconfirmed](crate::trust::Core::unconfirmed).
+    Confirm(Vec<Hearsay>),
     /// Log this warning.
     Warn(String),
     /// Tell discovery what this machine announces from now on.
@@ -123,6 +136,9 @@ pub enum Effect {
 pub struct Core {
     table: RegistryTable,
     twins: Twins,
+    /// Whether too many keys are trusted to link to all.
+    bounded: bool,
+    neighbours: Neighbours,
     versions: Versions,
     state: OwnState,
 }
@@ -130,7 +146,19 @@ pub struct Core {
 impl Core {
     /// A registry without peers, for a daemon that speaks these versions and announces this state.
     pub fn new(versions: Versions, state: OwnState) -> Self {
-        Self { table: RegistryTable::default(), twins: Twins::default(), versions, state }
+        Self {
+            table: RegistryTable::default(),
+            twins: Twins::default(),
+            bounded: false,
+            neighbours: Neighbours::new(0),
+            versions,
+            state,
+        }
+    }
+
+    /// Sets the seed for the choice of neighbours. Each daemon needs its own.
+    pub fn seeded(self, seed: u64) -> Self {
+        Self { neighbours: Neighbours::new(seed), ..self }
     }
 
     /// The records of all peers.
@@ -158,13 +186,19 @@ impl Core {
         match input {
             Input::Dial { peer, trusted } => self.dial(now, peer, trusted, effects),
             Input::Updated { peer, trusted } => self.seen(now, peer, trusted, effects),
-            Input::Gone { key, why } => self.table.change(now, key, |seen| seen.gone = Some(why)),
+            Input::Gone { key, why } => {
+                self.release(now, key);
+                self.table.change(now, key, |seen| seen.gone = Some(why));
+            }
             Input::Census(peers) => self.table.replace_present(now, peers),
             Input::Decision(Decision::Trusted(key)) => {
                 effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
             }
             // The handlers of the ports close its links.
-            Input::Decision(Decision::Distrusted(key)) => self.twins.distrusted(key),
+            Input::Decision(Decision::Distrusted(key)) => {
+                self.release(now, key);
+                self.twins.distrusted(key);
+            }
             Input::Decision(Decision::Issued(serial)) => {
                 self.state.serial = serial;
                 effects.push(Effect::Announce(self.state));
@@ -197,6 +231,44 @@ impl Core {
             Input::Performance { key, permille } => {
                 self.table.change(now, key, |seen| seen.performance = Some(permille));
             }
+            Input::TrustedCount(count) => self.bound(now, count > FULL_MESH, effects),
+            Input::Tick => {
+                effects.extend(self.neighbours.hearsay(now, &self.table).map(Effect::Confirm));
+                self.dial_neighbours(now, effects);
+            }
+            Input::Needed(key) => {
+                self.neighbours.need(key);
+                self.dial_neighbours(now, effects);
+            }
+            Input::Unconfirmed(keys) => self.neighbours.set_unconfirmed(now, keys),
+        }
+    }
+
+    fn bound(&mut self, now: Instant, bounded: bool, effects: &mut Vec<Effect>) {
+        if std::mem::replace(&mut self.bounded, bounded) == bounded {
+            return;
+        }
+        effects.push(Effect::Bound(bounded));
+        // Discovery offers these peers again, and the other rules apply to them.
+        let unlinked = self.table.iter().filter(|(_, seen)| seen.link.is_some() && !seen.is_linked());
+        for key in unlinked.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.release(now, key);
+            effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
+        }
+    }
+
+    /// Stops counting on a peer as a future neighbour.
+    fn release(&mut self, now: Instant, key: Fingerprint) {
+        self.neighbours.remove(key);
+        if self.table.get(&key).is_some_and(PeerRecord::is_spare) {
+            self.table.change(now, key, PeerRecord::unspare);
+        }
+    }
+
+    fn dial_neighbours(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        for peer in self.neighbours.choose(now, &self.table) {
+            effects
+                .push(Effect::Dial { key: peer.fingerprint, addresses: peer.status_addresses().collect() });
         }
     }
 
@@ -206,6 +278,16 @@ impl Core {
         let speaks = self.versions.meet(Versions { oldest, newest }).is_some();
         let addresses: Vec<_> = peer.status_addresses().collect();
         self.seen(now, peer, trusted, effects);
+        let can_wait = |seen: &&PeerRecord| seen.is_spare() || (self.bounded && !seen.is_linked());
+        if trusted
+            && speaks
+            && let Some(seen) = self.table.get(&key).filter(can_wait)
+        {
+            self.neighbours.offer(now, key, seen);
+            self.table.change(now, key, |seen| _ = seen.link.get_or_insert(LinkView::Spare));
+            return effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
+        }
+        self.release(now, key);
         effects.push(if trusted && speaks {
             Effect::Dial { key, addresses }
         } else {
@@ -215,8 +297,9 @@ impl Core {
 
     fn seen(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
         let (issuer, serial) = (peer.fingerprint, peer.presence.serial);
-        // A hint, from a datagram: the statement itself is fetched over a link.
-        if serial > 0 && trusted {
+        // A hint, from a datagram: the statement itself is fetched over a link. In a large group, everybody would ask
+        // all neighbours for what is on its way anyway.
+        if serial > 0 && trusted && !self.bounded {
             effects.push(Effect::Announced { issuer, serial });
         }
         // It approves other keys now, perhaps this machine's.
@@ -234,6 +317,10 @@ impl Core {
             if seen.peer.as_ref().is_some_and(restarted) && !seen.is_linked() {
                 seen.hello = None;
                 seen.load = None;
+            }
+            // Its last link says nothing about whom it trusts now.
+            if again && seen.is_spare() {
+                seen.hello = None;
             }
             seen.peer = Some(peer);
         });
@@ -253,16 +340,24 @@ impl Core {
     fn link(&mut self, now: Instant, report: LinkReport, effects: &mut Vec<Effect>) {
         match report {
             LinkReport::Linked { key, address, hello } => {
+                self.neighbours.linked(key);
                 self.table.change(now, key, |seen| seen.hello = Some((address, hello)));
                 effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
             }
             LinkReport::Failed { key, hopeless } => {
+                self.neighbours.failed(now, key);
+                // If the dial began below the threshold, discovery must offer the peer again soon.
+                let hopeless = hopeless && !self.bounded;
                 effects.push(Effect::Feedback(LinkFeedback::DialFailed { fingerprint: key, hopeless }));
             }
             LinkReport::Lost(key) => {
+                self.neighbours.lost(key);
                 self.table.change(now, key, |seen| (seen.load, seen.checked) = (None, None));
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
+            // A spare peer stays usable while it is dialled.
+            LinkReport::Shown { key, view: LinkView::Dialling }
+                if self.table.get(&key).is_some_and(PeerRecord::is_spare) => {}
             LinkReport::Shown { key, view } => {
                 self.table.change(now, key, |seen| {
                     seen.has_refused = match view {

@@ -6,6 +6,8 @@ use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
 use proptest::prelude::*;
 
 use super::*;
+use crate::daemon::registry::TICK;
+use crate::daemon::status::{KEPT_DIALLED, MOST_DIALLED};
 use crate::net::membership::Contact;
 
 const BOB: Fingerprint = Fingerprint([2; 32]);
@@ -35,7 +37,15 @@ fn bob(boot: u64, serial: u64) -> Peer {
     };
     let addresses = vec!["10.0.0.2:0".parse().unwrap()];
     let now = Instant::now();
-    Peer { fingerprint: BOB, key: [0; 32], presence, addresses, last_heard: now, contact: Contact::None }
+    Peer {
+        fingerprint: BOB,
+        key: [0; 32],
+        presence,
+        addresses,
+        last_heard: now,
+        contact: Contact::None,
+        distant: false,
+    }
 }
 
 fn updated(boot: u64, serial: u64) -> Input {
@@ -114,6 +124,62 @@ fn decisions_of_trust_reach_discovery() {
     let announce = Effect::Announce(OwnState { jobs: 1, serial: 9, pairing: false });
     assert_eq!(handled(&mut core, Input::Decision(Decision::Issued(9))), [announce]);
     assert_eq!(core.state().serial, 9);
+}
+
+#[test]
+fn a_daemon_with_enough_neighbours_dials_another_about_once_a_minute() {
+    let (mut core, start) = (core(), Instant::now());
+    handled(&mut core, Input::TrustedCount(100));
+    for number in 0..100 {
+        let peer = Peer { fingerprint: Fingerprint([number; 32]), ..bob(1, 1) };
+        core.handle(start, Input::Dial { peer, trusted: true }, &mut Vec::new());
+    }
+    let mut dials = 0;
+    for ticks in 0..600 {
+        let mut effects = Vec::new();
+        core.handle(start + TICK * ticks, Input::Tick, &mut effects);
+        for effect in effects {
+            let Effect::Dial { key, addresses } = effect else { continue };
+            let linked = LinkReport::Linked { key, address: addresses[0], hello: Hello::of_this_build(4) };
+            handled(&mut core, Input::Link(linked));
+            dials += 1;
+        }
+    }
+    assert!((6..=20).contains(&(dials - KEPT_DIALLED)), "{dials}");
+}
+
+/// Regression: among 100 new daemons, some could not use each other for five minutes.
+#[test]
+fn a_refusal_is_not_hopeless_once_the_threshold_is_crossed() {
+    let mut core = core();
+    handled(&mut core, Input::Dial { peer: bob(1, 0), trusted: true });
+    handled(&mut core, Input::TrustedCount(FULL_MESH + 1));
+    let soon = Effect::Feedback(LinkFeedback::DialFailed { fingerprint: BOB, hopeless: false });
+    assert_eq!(handled(&mut core, Input::Link(LinkReport::Failed { key: BOB, hopeless: true })), [soon]);
+}
+
+#[test]
+fn made_up_keys_that_never_speak_do_not_keep_a_nearer_issuer_from_being_dialled() {
+    let (mut core, start) = (core(), Instant::now());
+    let mut dialled = |ticks: u32, input| {
+        let mut effects = Vec::new();
+        core.handle(start + TICK * ticks, input, &mut effects);
+        let key = |effect| if let Effect::Dial { key, .. } = effect { Some(key) } else { None };
+        effects.into_iter().filter_map(key).collect::<Vec<_>>()
+    };
+    let offer = |fingerprint| Input::Dial { peer: Peer { fingerprint, ..bob(1, 1) }, trusted: true };
+    dialled(0, Input::TrustedCount(100));
+    let mut keys: Vec<_> = (0..99).map(|number| (3, Fingerprint([number; 32]))).collect();
+    assert!(keys.iter().all(|(_, key)| dialled(0, offer(*key)).is_empty()));
+    dialled(0, Input::Unconfirmed(keys.clone()));
+    let needed = keys.iter().flat_map(|(_, key)| dialled(10, Input::Needed(*key)));
+    assert_eq!(needed.count(), MOST_DIALLED);
+    let issuer = Fingerprint([255; 32]);
+    dialled(10, offer(issuer));
+    keys.push((1, issuer));
+    dialled(10, Input::Unconfirmed(keys.clone()));
+    dialled(20, Input::Unconfirmed(keys));
+    assert_eq!(dialled(25, Input::Tick).first(), Some(&issuer));
 }
 
 #[derive(Clone, Debug)]

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `table` | what discovery, links and runners reported about each peer; bounded, without an actor |
 //! | `core` | which peers are dialled, and what discovery and trust are sent; a state machine without an actor |
+//! | `neighbours` | which peers are dialled if there are too many to link to all |
 //! | `twins` | the keys that were seen in use in two places |
 //! | `view` | how a peer is shown to users, and why it is not usable |
 //! | `actor` | [`PeerRegistry`]: combines trust and discovery, so that trusted peers are dialled |
@@ -12,6 +13,7 @@ mod actor;
 #[cfg(test)]
 mod actor_tests;
 mod core;
+mod neighbours;
 mod table;
 mod twins;
 mod view;
@@ -20,5 +22,7 @@ pub use actor::{
     GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot, Performance,
     ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
 };
+pub use core::{Core, Effect, Input};
+pub use neighbours::TICK;
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};

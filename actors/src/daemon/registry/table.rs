@@ -62,10 +62,29 @@ impl PeerRecord {
         matches!(self.link, Some(LinkView::Up { .. }))
     }
 
+    /// Whether the peer has no link only because links are bounded.
+    pub fn is_spare(&self) -> bool {
+        self.link == Some(LinkView::Spare)
+    }
+
+    /// Whether a link has shown that the peer trusts this machine, and it has not refused one since.
+    pub fn has_accepted(&self) -> bool {
+        self.hello.is_some() && !self.has_refused
+    }
+
+    /// Forgets that the peer was spare.
+    pub fn unspare(&mut self) {
+        self.link.take_if(|link| *link == LinkView::Spare);
+    }
+
     /// Returns the address of its Work port: on the host of its link, or otherwise where discovery last received it.
+    /// Anybody can repeat a datagram, so of the hosts of a spare peer, that of its last link comes first.
     pub fn work_address(&self) -> Option<SocketAddr> {
         let peer = self.peer.as_ref()?;
-        let linked = self.hello.as_ref().filter(|_| self.is_linked()).map(|(address, _)| {
+        let is_heard =
+            |at: &SocketAddr| peer.addresses.iter().any(|heard| heard.ip() == at.ip().to_canonical());
+        let holds = |at| self.is_linked() || (self.is_spare() && is_heard(at));
+        let linked = self.hello.as_ref().filter(|(at, _)| holds(at)).map(|(address, _)| {
             let mut address = *address;
             address.set_port(peer.presence.work_port);
             address
@@ -78,6 +97,8 @@ impl PeerRecord {
 #[derive(Debug, Default)]
 pub struct RegistryTable {
     seen: BTreeMap<Fingerprint, PeerRecord>,
+    /// The peers that are not present, by the time of their last change.
+    absent: BTreeSet<(Option<Instant>, Fingerprint)>,
 }
 
 impl RegistryTable {
@@ -95,21 +116,16 @@ impl RegistryTable {
     /// linked. Of all others, only those that changed most recently are kept.
     pub fn change(&mut self, now: Instant, key: Fingerprint, change: impl FnOnce(&mut PeerRecord)) {
         let seen = self.seen.entry(key).or_default();
+        self.absent.remove(&(seen.changed, key));
         change(seen);
         seen.changed = Some(now);
         if !seen.is_present() {
-            self.forget_oldest_absent();
+            self.absent.insert((seen.changed, key));
         }
-    }
-
-    fn forget_oldest_absent(&mut self) {
-        let absent = self.seen.iter().filter(|(_, seen)| !seen.is_present());
-        let mut absent: Vec<_> = absent.map(|(key, seen)| (seen.changed, *key)).collect();
-        if let Some(excess) = absent.len().checked_sub(MOST_GONE) {
-            let (oldest, ..) = absent.select_nth_unstable(excess);
-            for (_, key) in oldest {
-                self.seen.remove(key);
-            }
+        if self.absent.len() > MOST_GONE
+            && let Some((_, oldest)) = self.absent.pop_first()
+        {
+            self.seen.remove(&oldest);
         }
     }
 
@@ -126,18 +142,18 @@ impl RegistryTable {
 
     /// Takes the complete list of present peers from discovery. Peers that are not in the list count as gone.
     pub fn replace_present(&mut self, now: Instant, peers: Vec<Peer>) {
-        for seen in self.seen.values_mut() {
-            if seen.peer.is_some() && seen.gone.is_none() {
-                seen.gone = Some(Why::Silent);
-            }
-        }
+        let heard = self.seen.iter().filter(|(_, seen)| seen.peer.is_some() && seen.gone.is_none());
+        let mut missing: BTreeSet<Fingerprint> = heard.map(|(key, _)| *key).collect();
         for peer in peers {
+            missing.remove(&peer.fingerprint);
             self.change(now, peer.fingerprint, |seen| {
                 seen.gone = None;
                 seen.peer = Some(peer);
             });
         }
-        self.forget_oldest_absent();
+        for key in missing {
+            self.change(now, key, |seen| seen.gone = Some(Why::Silent));
+        }
     }
 }
 

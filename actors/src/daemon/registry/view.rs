@@ -41,8 +41,6 @@ pub fn view(
     let peer = seen.peer.as_ref();
     let hello = seen.hello.as_ref().map(|(_, hello)| hello);
     let chain = standing.and_then(|standing| standing.trust.as_deref().ok()).unwrap_or_default();
-    // A peer that has refused this machine may have issued a statement since that was not received.
-    let trusts_me = standing.filter(|_| !seen.has_refused).and_then(|standing| standing.trusts_me.as_deref());
     let heard = peer.map(|peer| from.now.saturating_duration_since(peer.last_heard));
     let label = peer.and_then(|peer| peer.presence.label);
     let named = || hello.map(|hello| untrusted_text(&hello.name, NAME)).filter(|name| !name.is_empty());
@@ -57,7 +55,7 @@ pub fn view(
         software: hello.map(|hello| untrusted_text(&hello.software, NAME)),
         load: seen.load.filter(|_| seen.is_linked()),
         chain: chain.to_vec(),
-        trusts_me: trusts_me.unwrap_or_default().to_vec(),
+        trusts_me: trusts_me(seen, standing).unwrap_or_default().to_vec(),
         barred: standing.is_some_and(|standing| standing.barred),
         heard: heard.map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)),
         present: seen.is_present(),
@@ -71,6 +69,12 @@ pub fn view(
         performance: seen.performance,
         name: label.and_then(|label| label.name.shown()).or_else(named),
     }
+}
+
+/// Returns the chain by which the peer trusts this machine, as far as is known.
+fn trusts_me<'a>(seen: &PeerRecord, standing: Option<&'a Standing>) -> Option<&'a [Fingerprint]> {
+    // A peer that has refused this machine may have issued a statement since that was not received.
+    standing.filter(|_| !seen.has_refused)?.trusts_me.as_deref()
 }
 
 /// Returns the first obstacle that a user has to remove before this peer can be used; `None` if it can be used.
@@ -117,6 +121,14 @@ fn unusable(
         (_, Some(Why::Goodbye)) => because("left the network"),
         (_, Some(Why::Silent)) => because("no longer seen on the network"),
         (_, Some(Why::Crowded)) => because("dropped: too many unknown peers"),
+        (Some(LinkView::Spare), None) => match &seen.peer {
+            None => because("not seen on the network"),
+            Some(_) if !seen.has_accepted() && trusts_me(seen, standing).is_none() => {
+                because("not known to trust this machine")
+            }
+            Some(peer) if peer.presence.jobs == 0 => because("offers no job slots"),
+            Some(_) => None,
+        },
         (Some(LinkView::Dialling), None) => because("connecting"),
         (Some(LinkView::Down { reason, cause }), None) => {
             let (reason, remedy) = match cause {
@@ -215,7 +227,15 @@ mod tests {
         };
         let addresses = vec!["[::ffff:10.0.0.1]:0".parse().unwrap()];
         let last_heard = Instant::now();
-        Peer { fingerprint: KEY, key: [0; 32], presence, addresses, last_heard, contact: Contact::None }
+        Peer {
+            fingerprint: KEY,
+            key: [0; 32],
+            presence,
+            addresses,
+            last_heard,
+            contact: Contact::None,
+            distant: false,
+        }
     }
 
     fn seen(link: Option<LinkView>, gone: Option<Why>) -> PeerRecord {
@@ -242,6 +262,8 @@ mod tests {
             (Some(LinkView::Dialling), None, Some("connecting")),
             (down(), None, Some("not connected: cut")),
             (None, None, Some("not connected yet")),
+            (Some(LinkView::Spare), None, Some("not known to trust this machine")),
+            (Some(LinkView::Spare), Some(Why::Silent), Some("no longer seen on the network")),
         ];
         for (link, gone, words) in cases {
             let case = format!("{link:?} {gone:?}");

@@ -17,6 +17,7 @@ use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, Serial, Status
 use flotilla_messages::wire::Hello;
 use serde_bytes::ByteBuf;
 
+use super::bounds::{NO_ROOM, made_room, surplus};
 use super::effect::{Effect, Input, Twin};
 use crate::net::link::{Allowance, End, KEY_NOT_TRUSTED, KEY_REPLACED, LinkId};
 use crate::trust::TrustOrder;
@@ -78,6 +79,7 @@ pub struct Core {
     /// Lists of serials to send as soon as a link to the key is mutual.
     serials: BTreeMap<Fingerprint, Vec<Vec<Serial>>>,
     load: Load,
+    bounded: bool,
 }
 
 impl Core {
@@ -97,6 +99,7 @@ impl Core {
             linked: BTreeSet::new(),
             serials: BTreeMap::new(),
             load: Load::default(),
+            bounded: false,
         }
     }
 
@@ -117,6 +120,7 @@ impl Core {
                     ping: PingState::Unasked,
                 };
                 self.up(link, live, effects);
+                self.make_room(Some(link), effects);
             }
             Input::Message { link, message } => self.message(link, message, effects),
             Input::Silence { link, suspected } => {
@@ -132,6 +136,10 @@ impl Core {
                     self.load = load;
                     self.broadcast(&StatusMessage::Load(load), effects);
                 }
+            }
+            Input::Bound(bounded) => {
+                self.bounded = bounded;
+                self.make_room(None, effects);
             }
             Input::Doubt(key) => self.close(key, "it did not respond to work", effects),
         }
@@ -308,6 +316,25 @@ impl Core {
             self.ping(key, effects);
         }
         self.show(key, None, effects);
+        self.make_room(Some(link), effects);
+    }
+
+    /// Closes the links that exceed the bounds, but not the `newest`.
+    fn make_room(&mut self, newest: Option<LinkId>, effects: &mut Vec<Effect>) {
+        if !self.bounded {
+            return;
+        }
+        let mutual: BTreeSet<LinkId> = self.mutual_links().collect();
+        for link in surplus(self.open_links().collect(), &mutual, newest) {
+            // Whoever dials trusts this machine, and may need its statement to find other neighbours.
+            if matches!(link, LinkId::Accepted(_))
+                && !mutual.contains(&link)
+                && let Some(statement) = self.statement.clone().filter(|own| !self.fits_for_strangers(own))
+            {
+                self.send(link, StatusMessage::TrustYouNow(statement), effects);
+            }
+            self.end_link(link, NO_ROOM, effects);
+        }
     }
 
     /// Asks all daemons with this key whether they still run.
@@ -404,7 +431,7 @@ impl Core {
             // The expected key answered, so this is the peer. If it refuses here, it refuses at its other addresses
             // too.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
-            let refused = live.is_some() && !was_mutual && bye;
+            let refused = live.is_some() && !was_mutual && bye && !made_room(end);
             if refused {
                 (reason, cause) = (format!("it does not trust this machine ({end})"), LinkFailure::Distrust);
             } else if end.is_no_answer() {
@@ -420,7 +447,8 @@ impl Core {
                 effects.push(Effect::Failed { key, hopeless: refused || hopeless(end) });
             }
         }
-        self.show(key, Some(LinkView::Down { reason, cause }), effects);
+        let view = if made_room(end) { LinkView::Spare } else { LinkView::Down { reason, cause } };
+        self.show(key, Some(view), effects);
     }
 
     fn order(&mut self, order: TrustOrder, effects: &mut Vec<Effect>) {

@@ -286,3 +286,27 @@ fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
     let mutual = one.says(THEIRS, StatusMessage::Load(Load::default()));
     assert!(mutual.contains(&sent(StatusMessage::TrustYouNow(large))));
 }
+
+#[test]
+fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_give_way() {
+    let (mut one, large) = (One::new(true), statement(LARGEST_TO_STRANGERS + 1));
+    one.input(Input::Bound(true));
+    one.input(Input::Order(TrustOrder::Own(large.clone())));
+    one.dial();
+    one.mutual(LinkId::Dialled(1));
+    let mut effects = Vec::new();
+    for number in 2..50_u8 {
+        for link in [LinkId::Accepted(number.into()), LinkId::Dialled(number.into())] {
+            effects.extend(one.up_as(link, number.into(), 1, Allowance::Full));
+        }
+    }
+    let closed = effects.iter().filter(|effect| matches!(effect, Effect::Close { .. })).count();
+    assert_eq!(one.core.count() - closed, 28);
+    assert!(!effects.contains(&Effect::Lost(key(1))));
+    assert!(
+        effects.contains(&Effect::Send {
+            link: LinkId::Accepted(2),
+            message: StatusMessage::TrustYouNow(large)
+        })
+    );
+}

@@ -57,6 +57,8 @@ pub enum Input {
     },
     /// An order of the trust store: trust has changed, or something should be sent.
     Order(TrustOrder),
+    /// Whether the number of links is bounded from now on.
+    Bound(bool),
     /// The load of this machine.
     OwnLoad(Load),
     /// This peer did not do what it should: check whether it still responds.

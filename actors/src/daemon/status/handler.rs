@@ -98,6 +98,11 @@ pub struct DialPeer {
     pub addresses: Vec<SocketAddr>,
 }
 
+/// Whether the number of links is bounded from now on.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct BoundLinks(pub bool);
+
 /// Check whether this peer still responds.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
@@ -309,6 +314,14 @@ impl Handler<DialPeer> for StatusHandler {
 
     fn handle(&mut self, DialPeer { key, addresses }: DialPeer, context: &mut Self::Context) {
         self.input(Input::Dial { key, addresses }, context);
+    }
+}
+
+impl Handler<BoundLinks> for StatusHandler {
+    type Result = ();
+
+    fn handle(&mut self, BoundLinks(bounded): BoundLinks, context: &mut Self::Context) {
+        self.input(Input::Bound(bounded), context);
     }
 }
 

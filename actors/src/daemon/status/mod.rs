@@ -3,9 +3,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `core` | which links are kept, what is sent first, how messages are handled: a state machine |
+//! | `bounds` | how many links a daemon with many peers has |
 //! | `effect` | the core's inputs and effects |
 //! | `handler` | [`StatusHandler`], its shell: the listener, the links, and the actors that it notifies |
 
+mod bounds;
 mod core;
 #[cfg(test)]
 mod core_tests;
@@ -14,9 +16,10 @@ mod handler;
 #[cfg(test)]
 mod simulation;
 
+pub use bounds::{FULL_MESH, KEPT_DIALLED, MOST_DIALLED};
 pub use core::Core;
 pub use effect::{Effect, Input, Twin};
 pub use handler::{
-    DialPeer, Doubt, GetListenerState, LinkReport, ListenerState, OwnLoad, StatusDialler, StatusHandler,
-    StopStatus,
+    BoundLinks, DialPeer, Doubt, GetListenerState, LinkReport, ListenerState, OwnLoad, StatusDialler,
+    StatusHandler, StopStatus,
 };

@@ -108,10 +108,24 @@ pub enum LinkFeedback {
         /// True if an early retry is useless: another key answered, or the peer speaks another protocol.
         hopeless: bool,
     },
+    /// This key is trusted, but was not dialled.
+    Spare(Fingerprint),
     /// The link to this key has ended.
     LinkLost(Fingerprint),
     /// A link to this key is wanted now, regardless of how the last dial ended.
     Wanted(Fingerprint),
+}
+
+impl From<LinkFeedback> for Input {
+    fn from(feedback: LinkFeedback) -> Self {
+        match feedback {
+            LinkFeedback::Linked(fingerprint) => Self::Linked(fingerprint),
+            LinkFeedback::DialFailed { fingerprint, hopeless } => Self::DialFailed { fingerprint, hopeless },
+            LinkFeedback::Spare(fingerprint) => Self::Spare(fingerprint),
+            LinkFeedback::LinkLost(fingerprint) => Self::LinkLost(fingerprint),
+            LinkFeedback::Wanted(fingerprint) => Self::Wanted(fingerprint),
+        }
+    }
 }
 
 /// From now on, announcements are also sent to this UDP address by unicast.
@@ -331,13 +345,7 @@ impl Handler<LinkFeedback> for Discovery {
     type Result = ();
 
     fn handle(&mut self, notify: LinkFeedback, context: &mut Self::Context) {
-        let input = match notify {
-            LinkFeedback::Linked(fingerprint) => Input::Linked(fingerprint),
-            LinkFeedback::DialFailed { fingerprint, hopeless } => Input::DialFailed { fingerprint, hopeless },
-            LinkFeedback::LinkLost(fingerprint) => Input::LinkLost(fingerprint),
-            LinkFeedback::Wanted(fingerprint) => Input::Wanted(fingerprint),
-        };
-        self.input(input, context);
+        self.input(notify.into(), context);
     }
 }
 

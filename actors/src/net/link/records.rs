@@ -9,9 +9,7 @@ use std::time::Instant;
 use flotilla_messages::Fingerprint;
 
 use crate::kit::rate_limit::StrangerLog;
-
-/// Maximum number of keys whose address is remembered.
-const MOST_KEYS: usize = 1024;
+use crate::trust::MOST_TRUSTED;
 
 /// The records of all links of a program. Clones share them, so that a link on one port keeps places on the others.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +36,7 @@ impl LinkRecords {
         let linked = &mut self.0.borrow_mut().linked;
         linked.retain(|(other, _)| *other != key);
         linked.push_front((key, address.to_canonical()));
-        linked.truncate(MOST_KEYS);
+        linked.truncate(MOST_TRUSTED);
     }
 
     /// Whether a key that is still trusted had its last link at this address.

@@ -72,13 +72,16 @@ pub enum Input {
     },
     /// A link to this key is up, regardless of which end dialled.
     Linked(Fingerprint),
-    /// A dial did not lead to a link. Every [`Effect::Dial`] must be answered by this or by [`Input::Linked`].
+    /// A dial did not lead to a link. Every [`Effect::Dial`] must be answered by this, [`Input::Linked`] or
+    /// [`Input::Spare`].
     DialFailed {
         /// The key that was dialled.
         fingerprint: Fingerprint,
         /// True if an early retry is useless: another key answered, or the peer speaks another protocol.
         hopeless: bool,
     },
+    /// This key is trusted, but was not dialled.
+    Spare(Fingerprint),
     /// The link to this key has ended.
     LinkLost(Fingerprint),
     /// A link to this key is wanted now, regardless of how the last dial ended: the key has become trusted.
@@ -225,6 +228,7 @@ impl Core {
                 });
             }
             Input::DialFailed { fingerprint, hopeless } => self.dial_failed(now, fingerprint, hopeless),
+            Input::Spare(fingerprint) => _ = self.table.change(fingerprint, Entry::set_spare),
             Input::LinkLost(fingerprint) => {
                 self.table.change(fingerprint, |entry| {
                     if entry.contact == Contact::Linked {
@@ -236,7 +240,8 @@ impl Core {
                 let ticket = self.last_ticket + 1;
                 self.last_ticket = ticket;
                 self.table.change(fingerprint, |entry| {
-                    let idle = matches!(entry.contact, Contact::None | Contact::Failed { .. });
+                    let idle =
+                        matches!(entry.contact, Contact::None | Contact::Spare | Contact::Failed { .. });
                     if entry.gone.is_none() && idle {
                         entry.contact = Contact::Waiting;
                         entry.dials = 0;
@@ -384,6 +389,8 @@ impl Core {
             if way == Way::Group {
                 entry.by_group = Some(now);
             }
+            let distant = way == Way::Direct && datagram.kind == DatagramKind::Announce;
+            let newly_distant = distant && !std::mem::replace(&mut entry.distant, true);
             let ports = |p: &Presence| (p.work_port, p.status_port);
             let moved = entry.heard_from(from, now) || ports(&presence) != ports(&before);
             let as_before = Presence {
@@ -394,6 +401,7 @@ impl Core {
             };
             let dial = match entry.contact {
                 Contact::None => true,
+                Contact::Spare => arrived || moved,
                 Contact::Failed { retry, .. } => arrived || moved || retry <= now,
                 Contact::Waiting | Contact::Dialling | Contact::Linked => false,
             };
@@ -401,8 +409,8 @@ impl Core {
                 entry.contact = Contact::Waiting;
                 entry.ticket = ticket;
             }
-            let updated = (arrived || moved || as_before != before).then(|| entry.peer(fingerprint));
-            (arrived, updated)
+            let updated = arrived || moved || newly_distant || as_before != before;
+            (arrived, updated.then(|| entry.peer(fingerprint)))
         });
         self.last_ticket = ticket;
         let Some((arrived, updated)) = news else { return };
@@ -459,11 +467,7 @@ impl Core {
             if entry.contact != Contact::Dialling {
                 return;
             }
-            let wait = if hopeless {
-                LONGEST_RETRY
-            } else {
-                FIRST_RETRY.saturating_mul(1 << entry.dials.min(10)).min(LONGEST_RETRY)
-            };
+            let wait = if hopeless { LONGEST_RETRY } else { retry_delay(entry.dials) };
             entry.dials += 1;
             entry.contact = Contact::Failed { attempts: entry.dials, retry: now + shortened(wait, random) };
         });
@@ -555,6 +559,11 @@ impl Core {
             effects.extend(peer.map(Effect::Dial));
         }
     }
+}
+
+/// Returns the wait after a failed dial, if this many have failed before it.
+pub fn retry_delay(failures: u32) -> Duration {
+    FIRST_RETRY.saturating_mul(1 << failures.min(10)).min(LONGEST_RETRY)
 }
 
 /// Marks a peer as gone. Returns whether it was present.

@@ -20,5 +20,5 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use core::{Core, Counters, Destination, Effect, Forms, Input, Settings, Way, Why};
+pub use core::{Core, Counters, Destination, Effect, Forms, Input, Settings, Way, Why, retry_delay};
 pub use peer::{Contact, Peer};

@@ -18,6 +18,8 @@ pub enum Contact {
     Dialling,
     /// A link is up, so the peer has proved that it holds the key.
     Linked,
+    /// The peer is trusted, and the owner of the links decides when to dial it. It is reminded if the peer restarts or moves.
+    Spare,
     /// The last dial failed, or the link was lost.
     Failed {
         /// The number of dials that failed in a row; 0 after a lost link.
@@ -43,6 +45,8 @@ pub struct Peer {
     pub last_heard: Instant,
     /// The state of its link.
     pub contact: Contact,
+    /// Whether it announces itself to this host by unicast, so that other peers may not hear it.
+    pub distant: bool,
 }
 
 impl Peer {

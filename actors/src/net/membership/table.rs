@@ -27,7 +27,8 @@ pub(super) struct Entry {
     /// When the last datagram arrived through the multicast group.
     pub(super) by_group: Option<Instant>,
     pub(super) contact: Contact,
-    /// Whether a link has proved the key since the peer appeared.
+    pub(super) distant: bool,
+    /// Whether the peer has been linked or spare since it appeared, so that it is no stranger.
     pub(super) proven: bool,
     /// When the peer left or fell silent.
     pub(super) gone: Option<Instant>,
@@ -48,6 +49,7 @@ impl Entry {
             last_heard: now,
             by_group: None,
             contact: Contact::None,
+            distant: false,
             proven: false,
             gone: None,
             replied: None,
@@ -123,6 +125,14 @@ impl Entry {
         self.last_heard + self.max_silence()
     }
 
+    /// Ends a dial that was not needed.
+    pub(super) fn set_spare(&mut self) {
+        self.proven = true;
+        if self.contact == Contact::Dialling {
+            self.contact = Contact::Spare;
+        }
+    }
+
     /// Whether a newcomer may take the place of this entry.
     fn expendable(&self) -> bool {
         !self.proven && !matches!(self.contact, Contact::Linked | Contact::Dialling)
@@ -148,6 +158,7 @@ impl Entry {
             addresses,
             last_heard: self.last_heard,
             contact: self.contact,
+            distant: self.distant,
         }
     }
 }

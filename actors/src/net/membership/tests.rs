@@ -121,6 +121,15 @@ fn forms<'a>(effects: impl IntoIterator<Item = &'a Effect>, wanted: DatagramKind
 }
 
 #[test]
+fn strangers_do_not_displace_a_spare_peer() {
+    let mut host = Host::new(1);
+    host.at(seconds(0), announce(1, 1, 1, 1));
+    host.at(seconds(0), Input::Spare(name(1)));
+    host.at(seconds(1), announce(2, 1, 1, 2));
+    assert_eq!(host.core.peer(name(1)).unwrap().contact, Contact::Spare);
+}
+
+#[test]
 fn an_older_peer_is_answered_in_its_own_form_and_announced_to_in_both() {
     let mut host = Host::new(8);
     assert_eq!(

@@ -1,0 +1,235 @@
+//! One simulated daemon: the real cores of membership, registry, Status port and trust, wired as their actors wire them.
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use ed25519_dalek::SigningKey;
+use flotilla_actors::daemon::status::LinkReport;
+use flotilla_actors::daemon::{UdpSettings, registry, status};
+use flotilla_actors::net::discovery::OwnState;
+use flotilla_actors::net::membership::{self, Destination};
+use flotilla_actors::trust::{self, Decision, Policy, State, TrustOrder};
+use flotilla_messages::port::status::{MOST_ISSUERS, Serial, StatusMessage};
+use flotilla_messages::statement::SignedStatement;
+use flotilla_messages::wire::SUPPORTED_VERSIONS;
+use flotilla_messages::{Fingerprint, Label, Presence};
+
+/// An input of one of the cores.
+pub enum Input {
+    Membership(membership::Input),
+    Registry(registry::Input),
+    Status(status::Input),
+    Trust(trust::Input),
+}
+
+/// What a daemon does on the network.
+pub enum Output {
+    Datagram(Destination, Vec<u8>),
+    /// Connect, Send or Close.
+    Link(status::Effect),
+}
+
+pub struct Node {
+    pub name: Fingerprint,
+    pub key: SigningKey,
+    membership: membership::Core,
+    pub registry: registry::Core,
+    pub trust: trust::Core,
+    status: status::Core,
+    published: SignedStatement,
+    sequence: u64,
+    inputs: VecDeque<Input>,
+    outputs: Vec<Output>,
+}
+
+impl Node {
+    /// Creates a daemon whose `state` contains the statement that it has `published`.
+    pub fn new(
+        key: SigningKey,
+        policy: Policy,
+        state: State,
+        published: SignedStatement,
+        now: Instant,
+        seed: u64,
+    ) -> Self {
+        let name = published.issuer();
+        let settings = membership::Settings {
+            own: name,
+            static_peers: Vec::new(),
+            capacity: UdpSettings::default().capacity,
+        };
+        let own = OwnState { jobs: 4, serial: published.content().serial, pairing: false };
+        let mut trust = trust::Core::new(key.verifying_key(), policy, state);
+        trust.compute_trusted(published.content().issued);
+        let count = Input::Registry(registry::Input::TrustedCount(trust.trusted().count()));
+        Self {
+            name,
+            key,
+            membership: membership::Core::new(settings, now, fastrand::Rng::with_seed(seed)),
+            registry: registry::Core::new(SUPPORTED_VERSIONS, own).seeded(seed),
+            trust,
+            status: status::Core::new(name, None),
+            inputs: [count, order(TrustOrder::Own(published.bytes().to_vec().into()))].into(),
+            published,
+            sequence: 0,
+            outputs: Vec::new(),
+        }
+    }
+
+    /// Handles an input and all that follows from it within the daemon. `unix` is `now` in seconds since 1970.
+    pub fn handle(&mut self, now: Instant, unix: u64, input: Input) -> Vec<Output> {
+        self.inputs.push_back(input);
+        while let Some(input) = self.inputs.pop_front() {
+            match input {
+                Input::Membership(input) => {
+                    let effects = collected(|effects| self.membership.handle(now, input, effects));
+                    self.route(effects, Self::of_membership);
+                }
+                Input::Registry(input) => {
+                    let effects = collected(|effects| self.registry.handle(now, input, effects));
+                    self.route(effects, |this, effect| this.of_registry(unix, effect));
+                }
+                Input::Status(input) => {
+                    let effects = collected(|effects| self.status.handle(input, effects));
+                    self.route(effects, Self::of_status);
+                }
+                Input::Trust(input) => {
+                    let effects = collected(|effects| self.trust.handle(unix, input, effects));
+                    self.route(effects, Self::of_trust);
+                }
+            }
+        }
+        std::mem::take(&mut self.outputs)
+    }
+
+    fn route<E>(&mut self, effects: Vec<E>, perform: impl Fn(&mut Self, E) -> Option<Input>) {
+        for effect in effects {
+            let next = perform(self, effect);
+            self.inputs.extend(next);
+        }
+    }
+
+    fn of_membership(&mut self, effect: membership::Effect) -> Option<Input> {
+        use membership::Effect;
+        Some(Input::Registry(match effect {
+            Effect::Dial(peer) => {
+                registry::Input::Dial { trusted: self.trust.trusts(&peer.fingerprint), peer }
+            }
+            Effect::Updated(peer) => {
+                registry::Input::Updated { trusted: self.trust.trusts(&peer.fingerprint), peer }
+            }
+            Effect::Gone { fingerprint, why } => registry::Input::Gone { key: fingerprint, why },
+            Effect::Send { to, kind, interval, .. } => {
+                self.sequence += 1;
+                let OwnState { jobs, serial, .. } = self.registry.state();
+                let presence = Presence {
+                    boot: 1,
+                    sequence: self.sequence,
+                    interval,
+                    protocol: (SUPPORTED_VERSIONS.oldest, SUPPORTED_VERSIONS.newest),
+                    work_port: 1,
+                    status_port: 1,
+                    unicast_port: 1,
+                    jobs,
+                    serial,
+                    label: Some(Label::default()),
+                };
+                self.outputs.push(Output::Datagram(to, presence.sign(kind, &self.key)));
+                return None;
+            }
+        }))
+    }
+
+    fn of_registry(&self, unix: u64, effect: registry::Effect) -> Option<Input> {
+        use registry::Effect;
+        Some(match effect {
+            Effect::Dial { key, addresses } => Input::Status(status::Input::Dial { key, addresses }),
+            Effect::Bound(bounded) => Input::Status(status::Input::Bound(bounded)),
+            Effect::Announced { issuer, serial } => Input::Trust(trust::Input::Announced { issuer, serial }),
+            Effect::Confirm(peers) => {
+                Input::Registry(registry::Input::Unconfirmed(self.trust.unconfirmed(unix, &peers)))
+            }
+            Effect::Announce(_) => Input::Membership(membership::Input::OwnChanged),
+            Effect::Feedback(feedback) => Input::Membership(feedback.into()),
+            Effect::Warn(_) | Effect::Check { .. } => return None,
+        })
+    }
+
+    fn of_status(&mut self, effect: status::Effect) -> Option<Input> {
+        use status::Effect;
+        let report = |report| Input::Registry(registry::Input::Link(report));
+        Some(match effect {
+            Effect::Statement { bytes, .. } if self.trust.holds(&bytes) => return None,
+            Effect::Statement { from, bytes } => {
+                let statement = SignedStatement::open(&bytes).ok()?;
+                Input::Trust(trust::Input::Statement { from: Some(from), statement })
+            }
+            Effect::Listed { from, serials } => {
+                let serials = serials.iter().map(|listed| (listed.issuer, listed.serial)).collect();
+                Input::Trust(trust::Input::Listed { from, serials })
+            }
+            Effect::Wanted { link, issuers } => {
+                let held =
+                    |issuer| self.trust.held(issuer).or((*issuer == self.name).then_some(&self.published));
+                for statement in issuers.iter().filter_map(held) {
+                    let message = StatusMessage::Statement(statement.bytes().to_vec().into());
+                    self.outputs.push(Output::Link(Effect::Send { link, message }));
+                }
+                return None;
+            }
+            Effect::LinkUp(key) => Input::Trust(trust::Input::LinkUp(key)),
+            Effect::LinkDown(key) => Input::Trust(trust::Input::LinkDown(key)),
+            Effect::Linked { key, address, hello } => report(LinkReport::Linked { key, address, hello }),
+            Effect::Failed { key, hopeless } => report(LinkReport::Failed { key, hopeless }),
+            Effect::Lost(key) => report(LinkReport::Lost(key)),
+            Effect::Shown { key, view } => report(LinkReport::Shown { key, view }),
+            Effect::Connect { .. } | Effect::Send { .. } | Effect::Close { .. } => {
+                self.outputs.push(Output::Link(effect));
+                return None;
+            }
+            Effect::Handovers { .. } | Effect::Twin(_) | Effect::Load { .. } => return None,
+        })
+    }
+
+    fn of_trust(&mut self, effect: trust::Effect) -> Option<Input> {
+        use trust::Effect;
+        Some(match effect {
+            Effect::Publish(statement) => {
+                self.published = statement.sign(&self.key).ok()?;
+                self.inputs.push_back(order(TrustOrder::Own(self.published.bytes().to_vec().into())));
+                self.decide(Decision::Issued(self.published.content().serial))
+            }
+            Effect::Trust { key, .. } => self.decide(Decision::Trusted(key)),
+            Effect::Distrust { key, .. } => self.decide(Decision::Distrusted(key)),
+            Effect::Close { key, reason } => order(TrustOrder::Close { key, reason }),
+            Effect::Push { to, statement } => {
+                order(TrustOrder::Tell { to, statement: statement.bytes().to_vec().into() })
+            }
+            Effect::Introduce(to) => {
+                let all: Vec<_> =
+                    self.trust.serials().map(|(issuer, serial)| Serial { issuer, serial }).collect();
+                order(TrustOrder::Introduce {
+                    to,
+                    serials: all.chunks(MOST_ISSUERS).map(<[_]>::to_vec).collect(),
+                })
+            }
+            Effect::Fetch { issuer, from } => order(TrustOrder::Ask { issuer, from }),
+            Effect::Store(_) | Effect::Spread(_) | Effect::TrustedBy(_) | Effect::Refused(_) => return None,
+        })
+    }
+
+    fn decide(&mut self, decision: Decision) -> Input {
+        self.inputs.push_back(Input::Registry(registry::Input::TrustedCount(self.trust.trusted().count())));
+        Input::Registry(registry::Input::Decision(decision))
+    }
+}
+
+fn order(order: TrustOrder) -> Input {
+    Input::Status(status::Input::Order(order))
+}
+
+fn collected<E>(handle: impl FnOnce(&mut Vec<E>)) -> Vec<E> {
+    let mut effects = Vec::new();
+    handle(&mut effects);
+    effects
+}
