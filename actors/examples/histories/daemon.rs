@@ -189,6 +189,7 @@ impl Daemon {
                 Feedback(feedback) => room.post(Step::Membership(feedback.into())),
                 Warn(warning) => panic!("protocol: no key has a twin, but m{} warns: {warning}", room.here),
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
+                Bound(_) | Confirm(_) => unreachable!("no room is large"),
                 Check { key, address } => {
                     let (to, limit) = (machine_at(address), room.time + 5 * SECOND);
                     let time = room.arrival(room.here, to).min(limit);

@@ -14,6 +14,8 @@
 //! | `order` | [`TrustOrder`]: what links must do for it |
 //! | `successors` | which keys were replaced, and why a thief gains nothing by replacing one |
 //! | `rotation` | which handovers the core keeps |
+//! | `news` | which statements change nothing, and which ones are missing |
+//! | `room` | how large all kept statements together may be |
 //! | `closure` | reachability, with chains |
 //! | `obstacle` | why a key is not trusted |
 //! | `refusal` | why an input was not accepted |
@@ -31,9 +33,11 @@ mod core;
 mod effect;
 pub mod identity;
 mod ledger;
+mod news;
 mod obstacle;
 mod order;
 mod refusal;
+mod room;
 mod rotation;
 #[cfg(test)]
 mod rotation_tests;
@@ -47,12 +51,13 @@ mod trusted_keys;
 pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, Policy, RENEWAL, State};
 pub use effect::{Effect, TrustRecord};
 pub use ledger::{Handled, Ledger};
+pub use news::Hearsay;
 pub use obstacle::Obstacle;
 pub use order::TrustOrder;
 pub use refusal::Refusal;
 pub use standing::Standing;
 pub use store::{
-    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, Standings, StopTrustStore,
-    TrustInput, TrustStore, follows,
+    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, GetUnconfirmed, Standings,
+    StopTrustStore, TrustInput, TrustStore, follows,
 };
 pub use trusted_keys::TrustedKeys;

@@ -108,6 +108,8 @@ pub enum LinkFeedback {
         /// True if an early retry is useless: another key answered, or the peer speaks another protocol.
         hopeless: bool,
     },
+    /// This key is trusted, but was not dialled.
+    Spare(Fingerprint),
     /// The link to this key has ended.
     LinkLost(Fingerprint),
     /// A link to this key is wanted now, regardless of how the last dial ended.
@@ -119,6 +121,7 @@ impl From<LinkFeedback> for Input {
         match feedback {
             LinkFeedback::Linked(fingerprint) => Self::Linked(fingerprint),
             LinkFeedback::DialFailed { fingerprint, hopeless } => Self::DialFailed { fingerprint, hopeless },
+            LinkFeedback::Spare(fingerprint) => Self::Spare(fingerprint),
             LinkFeedback::LinkLost(fingerprint) => Self::LinkLost(fingerprint),
             LinkFeedback::Wanted(fingerprint) => Self::Wanted(fingerprint),
         }
