@@ -279,13 +279,14 @@ def million(bench, args):
 
 def crowd(bench, args):
     peers = 200
-    root = bench.tree("crowd", ["first", *(f"sleep-2000-{number:04}" for number in range(1200))])
+    # Few files in many variants: all workspaces are on one disk.
+    root = bench.tree("crowd", ["first", *(f"sleep-2000-{number:04}" for number in range(80))])
     bench.start_peers(peers, 2)
 
     def times(*words):
         """The seconds until the first result, and until each peer joined."""
         began, first, joins = time.monotonic(), None, []
-        command = bench.over_peers(root, "--variants=default", "--no-history", "--no-sorting", "-p", "stream", *words)
+        command = bench.over_peers(root, "--no-history", "--no-sorting", "-p", "stream", *words)
         with subprocess.Popen(command, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, text=True) as process:
             for line in process.stdout:
                 if line.startswith("PASS"):
@@ -299,11 +300,11 @@ def crowd(bench, args):
         return first, joins
 
     for what, runs in [("without the inputs", 1), ("with the inputs", args.runs)]:
-        seen = [times() for _ in range(runs)]
+        seen = [times("--variants=" + ",".join(VARIANTS)) for _ in range(runs)]
         count = min(len(joins) for _, joins in seen)
         bench.row(f"{count} of {peers} peers {what} are ready", statistics.median(joins[-1] for _, joins in seen), 5, " s")
         bench.row("the first test has run", statistics.median(first for first, _ in seen), 1, " s")
-    bench.row("peers of 2 jobs that join a run of 10 tests", len(times("mjsunit/sleep-2000-000*")[1]), 5)
+    bench.row("peers of 2 jobs that join a run of 10 tests", len(times("--variants=default", "mjsunit/sleep-2000-000*")[1]), 5)
     bench.stop_peers()
 
 
