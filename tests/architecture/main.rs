@@ -34,7 +34,7 @@ const ACTORS: Rule = &[
     ("kit", &[]),
     ("execution", &["kit"]),
     ("content", &["kit"]),
-    ("history", &["kit"]),
+    ("history", &["kit", "content"]),
     ("trust", &["kit"]),
     ("net", &["kit", "trust"]),
     ("run", &["kit", "execution", "content", "history", "trust", "net"]),

@@ -26,7 +26,7 @@ pub(super) fn is_damage(error: &io::Error) -> bool {
 }
 
 /// Reads to the end, and returns the digest of the bytes.
-pub(super) fn digest_of(from: impl Read) -> io::Result<Digest> {
+pub(crate) fn digest_of(from: impl Read) -> io::Result<Digest> {
     copy_and_digest(from, io::sink())?
 }
 

@@ -25,3 +25,4 @@ mod sealed;
 pub mod workspace;
 
 pub use damage::Findings;
+pub(crate) use damage::digest_of;

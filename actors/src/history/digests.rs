@@ -2,15 +2,15 @@
 
 use std::collections::HashMap;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use flotilla_messages::TestContent;
 use flotilla_messages::inputs::{Digest, Hasher};
 
-/// Files of this size are read piece by piece.
-const LARGE: u64 = 1 << 20;
+use crate::content::digest_of;
+
 /// Maximum number of digests to remember. Tests that share files run one after the other.
 const REMEMBERED: usize = 4096;
 
@@ -83,22 +83,10 @@ fn number(digest: &Digest) -> u64 {
 
 /// Returns the digest of a regular file. Another one, such as a pipe, might never end.
 fn of_file(path: &Path) -> io::Result<Digest> {
-    let metadata = fs::metadata(path)?;
-    if !metadata.is_file() {
+    if !fs::metadata(path)?.is_file() {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    if metadata.len() < LARGE {
-        return fs::read(path).map(|bytes| Digest::of(&bytes));
-    }
-    let mut file = File::open(path)?;
-    let mut hasher = Hasher::new();
-    let mut buffer = vec![0; LARGE as usize];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(hasher.digest()),
-            count => hasher.update(&buffer[..count]),
-        }
-    }
+    digest_of(File::open(path)?)
 }
 
 #[cfg(test)]
