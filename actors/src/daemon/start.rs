@@ -326,7 +326,7 @@ fn store_paths(home: &Home, settings: &WorkSettings) -> StorePaths {
 
 /// Makes the limit of memory one for all jobs together.
 fn with_memory_board(home: &Home, mut settings: WorkSettings) -> WorkSettings {
-    settings.limits.board = std::path::absolute(home.path().join("work/memory")).ok().map(Into::into);
+    settings.limits.board = std::path::absolute(home.work().join("memory")).ok().map(Into::into);
     settings
 }
 

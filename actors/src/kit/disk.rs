@@ -1,6 +1,14 @@
-//! The free space of a disk.
+//! Directories on a disk, and its free space.
 
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
+
+/// Creates a directory and those above it, as far as they are missing, for this user alone.
+pub(crate) fn make_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
 
 /// The state of a disk, in bytes.
 #[derive(Clone, Copy, Debug)]

@@ -6,7 +6,7 @@
 //! | `clock` | the clocks: time of day, of files, of the reactor |
 //! | `death_watch` | [`DeathWatch`]: detects the death of an actor |
 //! | `owner` | whether a file belongs to another user |
-//! | `disk` | [`DiskSpace`]: the free space of a disk |
+//! | `disk` | [`DiskSpace`]: the free space of a disk; private directories |
 //! | `endpoint` | [`Endpoint`]: a TCP address or a unix socket |
 //! | `rate_limit` | limits how often something may happen |
 //! | `runtime` | whether the runtime of an arbiter still exists |
@@ -30,5 +30,6 @@ pub use clock::unix_seconds;
 pub(crate) use clock::{reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
 pub use disk::DiskSpace;
+pub(crate) use disk::make_directory;
 pub use endpoint::Endpoint;
 pub use owner::other_owner;

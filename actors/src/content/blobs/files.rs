@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
@@ -13,6 +13,7 @@ use super::error::BlobError;
 use super::ledger::Unit;
 use super::packed::{self, BlobList};
 use crate::content::damage::{digest_of, is_damage};
+use crate::kit::make_directory;
 
 /// The directory of packs.
 pub(super) const PACKS: &str = "packs";
@@ -44,7 +45,7 @@ impl Incoming {
         if let (Err(error), Some(parent)) = (&renamed, path.parent())
             && error.kind() == io::ErrorKind::NotFound
         {
-            make_directory(parent)?;
+            make_directory(parent).map_err(BlobError::io("create the directory", parent))?;
             renamed = fs::rename(&self.path, path);
         }
         self.kept = renamed.is_ok();
@@ -141,11 +142,6 @@ pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, Bl
         }
     }
     Ok(blobs)
-}
-
-pub(super) fn make_directory(path: &Path) -> Result<(), BlobError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(BlobError::io("create the directory", path))
 }
 
 /// Reads the whole file of a unit, and returns whether it matches its name.

@@ -2,7 +2,7 @@
 
 mod tidy;
 
-use crate::kit::unix_nanos;
+use crate::kit::{make_directory, unix_nanos};
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read};
@@ -15,7 +15,7 @@ use flotilla_messages::inputs::{Digest, Hasher, Pack, PackPart, Unpacked};
 use rayon::prelude::*;
 
 use super::error::BlobError;
-use super::files::{Incoming, Indexed, PACKS, index, is_intact, make_directory, packs, path, set_used};
+use super::files::{Incoming, Indexed, PACKS, index, is_intact, packs, path, set_used};
 use super::ledger::{BlobLedger, BlobPlace, PinId, Pinned, Unit};
 use super::packed::{self, Body};
 use crate::content::damage::is_damage;
@@ -122,7 +122,7 @@ impl BlobStore {
     /// [`BlobError::Locked`] if another process has the store open, or an error of the system.
     pub fn open(dir: impl Into<PathBuf>, limit: u64) -> Result<Self, BlobError> {
         let dir = dir.into();
-        make_directory(&dir)?;
+        make_directory(&dir).map_err(BlobError::io("create the directory", &dir))?;
         let lock_path = dir.join("lock");
         let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&lock_path);
         let lock = opened.map_err(BlobError::io("open", &lock_path))?;
@@ -137,14 +137,14 @@ impl BlobStore {
         {
             return Err(BlobError::io("remove", &incoming)(error));
         }
-        make_directory(&incoming)?;
+        make_directory(&incoming).map_err(BlobError::io("create the directory", &incoming))?;
         let mut ledger = BlobLedger::new(limit);
         let found: Vec<_> =
             (0..=u8::MAX).into_par_iter().map(|first| index(&dir, first)).collect::<Result<_, _>>()?;
         for (digest, size, used) in found.into_iter().flatten() {
             ledger.insert(Unit::Blob(digest), size, [(digest, size)], used);
         }
-        make_directory(&dir.join(PACKS))?;
+        make_directory(&dir.join(PACKS)).map_err(BlobError::io("create the directory", &dir.join(PACKS)))?;
         for Indexed { path, name, size, used, list } in packs(&dir.join(PACKS))? {
             let unit = Unit::Pack(name);
             let of_use = list.is_some_and(|list| ledger.insert(unit, size, list, used));

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -18,6 +18,7 @@ use super::recheck::drop_damaged;
 use super::shelf::{SLACK, record_size};
 use super::state::{FileTable, Files, boot_id};
 use crate::content::blobs::BlobStore;
+use crate::kit::make_directory;
 
 /// How many times, a millisecond apart, the clock of files is read. Its steps are 1 to 10 ms long.
 const CLOCK_CHECKS: u32 = 50;
@@ -46,7 +47,7 @@ impl Workspace {
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, WorkspaceError> {
         let path = dir.into();
         // Nobody else may see what a client sends.
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
+        let made = make_directory(&path);
         made.map_err(WorkspaceError::io("create the directory", &path))?;
         let lock_path = path.join("lock");
         let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&lock_path);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use actix::{Actor, Handler, Message, SyncContext};
@@ -16,6 +16,7 @@ use flotilla_messages::inputs::{
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::cleaning::Retention;
 use crate::content::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
+use crate::kit::make_directory;
 use crate::net::link::LinkId;
 
 /// Where inputs are stored, and the limits of the store.
@@ -364,7 +365,7 @@ impl InputStore {
 
     fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Laid, StoreError> {
         let tmp = work(&self.paths)?.join("tmp").join(name);
-        make_directory(&tmp)?;
+        make_directory(&tmp).map_err(not_created(&tmp))?;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         job.tmp = Some(tmp.clone());
@@ -438,7 +439,7 @@ impl InputStore {
 
 /// Returns the directory of workspaces by the path that tests see, since that path is what is replaced in their output.
 fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
-    make_directory(&paths.work)?;
+    make_directory(&paths.work).map_err(not_created(&paths.work))?;
     let found = paths.work.canonicalize();
     found.map_err(|source| StoreError::Io { doing: "find", path: paths.work.clone(), source })
 }
@@ -463,9 +464,8 @@ fn asked_for(unpacked: &Unpacked, wanted: &BTreeMap<Digest, Option<u64>>) -> Res
     Ok(())
 }
 
-fn make_directory(path: &Path) -> Result<(), StoreError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(|source| StoreError::Io { doing: "create the directory", path: path.to_owned(), source })
+fn not_created(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+    move |source| StoreError::Io { doing: "create the directory", path: path.to_owned(), source }
 }
 
 /// Gives the temporary directory to the user of the tests, and lets that user pass through the directories above it and
