@@ -197,6 +197,7 @@ fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestReport {
         attempt: 1,
         times: Times { queued: Duration::from_millis(2), transfer: Duration::ZERO },
         differs_on: None,
+        changed: Default::default(),
         earlier: Vec::new(),
     }
 }

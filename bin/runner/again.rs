@@ -1,6 +1,7 @@
 //! `--rerun-failed` and `--until-fail`: running only what failed, and running until something fails.
 
 use std::collections::{BTreeSet, HashSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,10 @@ impl Cases for SelectedCases {
 
     fn name(&self, id: CaseId) -> TestName {
         self.cases.name(id)
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        self.cases.source_file(id)
     }
 
     fn skipped(&self) -> u64 {

@@ -43,7 +43,7 @@ Exit codes:
   2  no tests, or an invalid option
   3  interrupted
   4  terminated
-  5  internal error, unreadable tree, or a report that could not be written";
+  5  internal error, unreadable tree, changed engine, or a report that could not be written";
 
 options! {
     /// Runs a JavaScript engine's test suites.

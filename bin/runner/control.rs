@@ -50,3 +50,14 @@ pub enum Flaky {
     /// As passed, but named in reports.
     Pass,
 }
+
+/// What a run does if its engine changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ChangingInputs {
+    /// End the run: the exit code is 5.
+    Stop,
+    /// Go on, and mark the verdicts of the changed engine.
+    Allow,
+}

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_actors::Reporter;
+use flotilla_actors::content::engine::with_files_beside;
 use flotilla_actors::history::{BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest};
 use flotilla_actors::run::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_messages::hash::{Fnv, hash};
@@ -191,21 +192,21 @@ pub fn place(descriptions: &[Description], root: &Path) -> Option<PathBuf> {
 /// found. They tell whether another engine may be the cause of a changed outcome.
 fn engine_files(engines: &str, root: &Path) -> EngineFiles {
     let mut files = Vec::new();
-    for engine in engines.split(", ") {
-        let program = if engine == BUILTIN { std::env::current_exe().ok() } else { Some(root.join(engine)) };
-        let Some(program) = program.filter(|program| program.is_file()) else {
-            return EngineFiles::default();
-        };
-        let beside = program.parent().and_then(|directory| directory.read_dir().ok());
-        files.extend(beside.into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            name.ends_with(".bin") || name.ends_with(".dat") || name.contains(".so")
-        }));
-        files.push(program);
+    for program in programs(engines, root) {
+        let Some(program) = program else { return EngineFiles::default() };
+        files.extend(with_files_beside(&program));
     }
     files.sort();
     files.dedup();
     EngineFiles(files)
+}
+
+/// The path of each program in [`Description::engine`]; `None` for one that cannot be found.
+pub fn programs(engines: &str, root: &Path) -> impl Iterator<Item = Option<PathBuf>> {
+    engines.split(", ").map(|engine| {
+        let program = if engine == BUILTIN { std::env::current_exe().ok() } else { Some(root.join(engine)) };
+        program.filter(|program| program.is_file())
+    })
 }
 
 /// `$XDG_CACHE_HOME/flotilla`, else `~/.cache/flotilla`.
@@ -295,7 +296,7 @@ mod tests {
     #[test]
     fn an_engine_has_its_programs_and_what_they_load_from_beside_them() {
         let root = tempfile::tempdir().unwrap();
-        for name in ["d8", "results.json", "snapshot_blob.bin", "libv8.so", "icudtl.dat"] {
+        for name in ["d8", "results.json", "libv8.so.TOC", "snapshot_blob.bin", "libv8.so", "icudtl.dat"] {
             std::fs::write(root.path().join(name), "").unwrap();
         }
         let EngineFiles(files) = engine_files("d8", root.path());

@@ -8,18 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_actors::execution::process::OutputViewer;
-use flotilla_actors::run::drive;
 use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
+use flotilla_actors::run::{WatchOptions, drive};
 use flotilla_actors::{Reporter, RunError, RunOptions, StopSource};
 use flotilla_messages::{Cases, RunHeader};
 use flotilla_suites::{Framework, Products, Shard, has_suite};
 
 use crate::helper_process;
 use crate::report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Reported, Rerun, ShownOutput};
-use crate::runner::control::{Control, Flaky};
-use crate::runner::history::{History, cache_directory};
+use crate::runner::control::{ChangingInputs, Control, Flaky};
+use crate::runner::history::{History, cache_directory, programs};
 use crate::runner::jobs::{TooFewDescriptors, jobs};
-use crate::runner::network::{Network, Request};
+use crate::runner::network::{Network, Request, library_path};
 use crate::runner::settings::{Confirm, Settings, ShowOutput};
 use crate::runner::signals::SignalWatch;
 use crate::runner::special::Special;
@@ -213,10 +213,22 @@ fn options(
         viewer: special.no_capture.then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
         reaper: Some(helper_process::reaper_command(program)),
         sandbox: None,
+        watch: watch(run),
         trials: tree.trials(),
         peers: network.peers.clone(),
         unusable_peers: std::mem::take(&mut network.unusable),
         header: std::mem::take(&mut run.header),
+    }
+}
+
+/// The engines that must not change under the run.
+fn watch(run: &Run<'_>) -> WatchOptions {
+    let descriptions = run.tree.descriptions();
+    WatchOptions {
+        engines: descriptions.iter().flat_map(|one| programs(&one.engine, run.root)).flatten().collect(),
+        library_path: library_path(run.root),
+        cache: cache_directory().filter(|_| !run.settings.no_history).map(|dir| dir.join("engines")),
+        allow: run.settings.changing_inputs == Some(ChangingInputs::Allow),
     }
 }
 

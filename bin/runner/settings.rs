@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
-use crate::runner::control::Flaky;
+use crate::runner::control::{ChangingInputs, Flaky};
 use crate::terminal::Color;
 
 options! {
@@ -133,6 +133,10 @@ options! {
         /// Stop the run after this many seconds. The summary counts the tests that did not run.
         [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Execution")]
         pub total_timeout_sec: Option<u32>,
+
+        /// What to do if the engine, its libraries or its snapshots change during the run [default: stop].
+        [harmless] #[arg(long, value_name = "stop|allow", help_heading = "Execution")]
+        pub changing_inputs: Option<ChangingInputs>,
 
         /// Rerun tests with unexpected outcomes up to N times. Tests that then pass are flaky [default: 0].
         [harmless] #[arg(long, value_name = "N", help_heading = "Repeats and reruns")]

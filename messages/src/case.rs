@@ -358,6 +358,11 @@ pub trait Cases: Send + Sync {
         }
     }
 
+    /// The file from which the case of a test is made, if there is one: an absolute path.
+    fn source_file(&self, _id: CaseId) -> Option<PathBuf> {
+        None
+    }
+
     /// The number of tests that [`Self::entries`] has skipped so far, each counted once.
     fn skipped(&self) -> u64 {
         0

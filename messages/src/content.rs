@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::case::{Arg, TestCase};
+use crate::case::{Arg, Program, TestCase};
 use crate::inputs::Digest;
 use crate::judge::Judge;
 use crate::outcome::Outcome;
@@ -53,18 +53,36 @@ impl TestContent {
         };
         // Cases are sent to peers, so that they always have a CBOR form.
         let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
-        let of_args = case.args.iter().chain(&case.expected_file).filter_map(|arg| match arg {
-            Arg::Path(path) | Arg::Embedded { path, .. } => Some(path),
-            Arg::Text(_) | Arg::Compiled | Arg::Harness => None,
+        Self { digest: Digest::of(&bytes), files: own_files(case).cloned().collect() }
+    }
+}
+
+/// All files below the root that a case names: those of its content, its program, and those of its setup command.
+pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
+    let setup = case.setup.as_deref();
+    let programs = setup.map(|setup| &setup.program).into_iter().chain([&case.program]);
+    let shells = programs.filter_map(|program| match program {
+        Program::Shell(shell) => Some(shell),
+        Program::Builtin => None,
+    });
+    own_files(case).chain(shells.chain(setup.into_iter().flat_map(|setup| &setup.args)).filter_map(path_of))
+}
+
+fn own_files(case: &TestCase) -> impl Iterator<Item = &String> {
+    let of_recipe = case.recipe.iter().flat_map(|recipe| {
+        let parts = recipe.all_parts().filter_map(|part| match part {
+            Part::File(path) | Part::QuotedFile(path) => Some(path),
+            Part::Text(_) | Part::QuotedPath(_) => None,
         });
-        let of_recipe = case.recipe.iter().flat_map(|recipe| {
-            let parts = recipe.all_parts().filter_map(|part| match part {
-                Part::File(path) | Part::QuotedFile(path) => Some(path),
-                Part::Text(_) | Part::QuotedPath(_) => None,
-            });
-            parts.chain(&recipe.beside)
-        });
-        Self { digest: Digest::of(&bytes), files: of_args.chain(of_recipe).cloned().collect() }
+        parts.chain(&recipe.beside)
+    });
+    case.args.iter().chain(&case.expected_file).filter_map(path_of).chain(of_recipe)
+}
+
+fn path_of(arg: &Arg) -> Option<&String> {
+    match arg {
+        Arg::Path(path) | Arg::Embedded { path, .. } => Some(path),
+        Arg::Text(_) | Arg::Compiled | Arg::Harness => None,
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
+use crate::changed::ChangedInputs;
 use crate::header::RunHeader;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Output, Verdict};
@@ -161,6 +162,8 @@ pub struct TestReport {
     pub times: Times,
     /// The peer on which the outcome was unexpected, if the confirmation on this machine was as expected.
     pub differs_on: Option<String>,
+    /// The files of this attempt that changed under the run.
+    pub changed: ChangedInputs,
     /// The earlier attempts that count, in order. All had unexpected outcomes, and their own `earlier` is empty.
     /// Results of peers that this machine had to confirm are not included.
     pub earlier: Vec<TestReport>,
@@ -192,6 +195,11 @@ impl TestReport {
         let outputs = self.attempts().filter_map(|attempt| attempt.output.as_ref());
         let left: Vec<String> = outputs.filter_map(Output::leftovers).collect();
         (!left.is_empty()).then(|| left.join(", "))
+    }
+
+    /// The [note](ChangedInputs::note) of the last attempt that rests on a changed file.
+    pub fn changed_note(&self) -> Option<String> {
+        self.attempts().filter_map(|attempt| attempt.changed.note()).last()
     }
 
     /// All attempts that count, in order; this one is the last.

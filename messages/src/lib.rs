@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`case`] | [`TestCase`]: everything a machine needs to run one test; [`Cases`]: the tests of a run |
 //! | [`content`] | everything besides the engine that affects a test's outcome |
+//! | [`changed`] | the files of an attempt that changed under the run |
 //! | [`name`] | the names of a test, and their one printed form |
 //! | [`skip`] | why a test is skipped |
 //! | [`outcome`] | what a process did ([`Output`]) and how it is classified ([`Outcome`], [`Verdict`]) |
@@ -39,6 +40,7 @@
 
 pub mod amount;
 pub mod case;
+pub mod changed;
 pub mod confinement;
 pub mod content;
 pub mod datagram;
@@ -74,6 +76,7 @@ pub mod wire;
 pub use case::{
     Arg, CaseId, Cases, Entry, Expectation, Program, SetupCommand, TestCase, TestGroup, Trial, Unrunnable,
 };
+pub use changed::ChangedInputs;
 pub use confinement::Extent;
 pub use content::TestContent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};

@@ -25,6 +25,8 @@ pub enum StopReason {
     Broken,
     /// Only tests are left that no executor can finish: [`RunEnd::infra_errors`].
     Infrastructure,
+    /// A file of an engine has other content than when the run began.
+    EngineChanged,
 }
 
 /// The numbers of tests by verdict.
@@ -166,12 +168,12 @@ impl Summary {
     ///
     /// 0: all outcomes were expected; 1: some were not, or some tests were flaky and [`Self::flaky_fails`] is set, or
     /// the total timeout cut tests off and [`Self::timeout_fails`] is set; 2: no test ran; 3: interrupted; 4:
-    /// terminated; 5: the run was aborted, or had infrastructure errors.
+    /// terminated; 5: the run was aborted, its engine changed, or it had infrastructure errors.
     pub fn exit_code(&self) -> u8 {
         match self.stopped {
             Some(StopReason::Interrupted) => 3,
             Some(StopReason::Terminated) => 4,
-            Some(StopReason::Broken | StopReason::Infrastructure) => 5,
+            Some(StopReason::Broken | StopReason::Infrastructure | StopReason::EngineChanged) => 5,
             _ if self.counts.infra_errors > 0 => 5,
             _ if self.counts.unexpected > 0 => 1,
             _ if self.flaky_fails && self.counts.flaky > 0 => 1,

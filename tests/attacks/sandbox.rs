@@ -57,6 +57,14 @@ fn the_report_is_the_same_as_without_a_sandbox() {
 }
 
 #[test]
+fn a_test_that_changes_the_engine_ends_the_run() {
+    let tree = Fixture::with(&[("a", "echo >>out/d8")]);
+    let Some(mut runner) = sandboxed(&tree) else { return };
+    let ran = Ran(runner.output().unwrap());
+    assert!(ran.code() == Some(5) && ran.all().contains("out/d8 has changed"), "{}", ran.all());
+}
+
+#[test]
 fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
     let tree = Fixture::with(&[("long", "echo half way; : > begun; exec sleep 100")]);
     let Some(runner) = sandboxed(&tree) else { return };

@@ -7,6 +7,7 @@
 mod blobs;
 mod cable;
 mod cables;
+mod changes;
 mod client;
 mod confined;
 mod crowd;

@@ -79,6 +79,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         viewer: None,
         permits: None,
         sandbox: None,
+        watch: Default::default(),
         peers,
         unusable_peers: Vec::new(),
         header: RunHeader::default(),

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use actix::Message;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
-use flotilla_messages::{Captured, CaseId, Judgement, Outcome, Output, TestCase, TestName, Unrunnable};
+use flotilla_messages::{
+    Captured, CaseId, ChangedInputs, Judgement, Outcome, Output, TestCase, TestName, Unrunnable,
+};
 
 /// An executor's number within one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -157,7 +159,7 @@ impl LeaseResult {
     /// Joins a result from another process with its case.
     pub fn of_ending(case: TestCase, ending: RemoteEnding) -> Self {
         match ending {
-            RemoteEnding::Judged(run) => Self::Judged(Box::new(Judged { case, run })),
+            RemoteEnding::Judged(run) => Self::Judged(Box::new(Judged::new(case, run))),
             RemoteEnding::Failed { outcome, reason } => {
                 Self::Failed(Box::new(Failed { outcome, ..Failed::of(case, reason) }))
             }
@@ -184,6 +186,34 @@ impl LeaseResult {
         }
     }
 
+    /// Returns the case of a result with a verdict, if one could be made.
+    pub fn case(&self) -> Option<&TestCase> {
+        match self {
+            Self::Judged(judged) => Some(&judged.case),
+            Self::Failed(failed) => failed.case.as_ref(),
+            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => None,
+        }
+    }
+
+    /// Returns the changed files that the verdict rests on, if there are any.
+    pub fn changed(&self) -> Option<&ChangedInputs> {
+        let changed = match self {
+            Self::Judged(judged) => &judged.changed,
+            Self::Failed(failed) => &failed.changed,
+            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => return None,
+        };
+        (!changed.is_empty()).then_some(changed)
+    }
+
+    /// Sets the changed files that the verdict rests on. Does nothing if there is no verdict.
+    pub fn set_changed(&mut self, changed: ChangedInputs) {
+        match self {
+            Self::Judged(judged) => judged.changed = changed,
+            Self::Failed(failed) => failed.changed = changed,
+            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => {}
+        }
+    }
+
     /// Whether the verdict is as the status files expect; `None` if there is no verdict.
     pub fn as_expected(&self) -> Option<bool> {
         match self {
@@ -201,6 +231,8 @@ pub struct Judged {
     pub case: TestCase,
     /// What the process did and the verdict on it: all that a peer sends about the test.
     pub run: JudgedRun,
+    /// Its files that changed under the run.
+    pub changed: ChangedInputs,
 }
 
 /// A test without output to judge: it cannot be run, its expected file is missing, its program does not start, or
@@ -217,12 +249,19 @@ pub struct Failed {
     pub outcome: Outcome,
     /// Why there is no output to judge.
     pub reason: String,
+    /// Its files that changed under the run.
+    pub changed: ChangedInputs,
 }
 
 impl Judged {
+    /// Joins a case with its run.
+    pub fn new(case: TestCase, run: JudgedRun) -> Self {
+        Self { case, run, changed: ChangedInputs::default() }
+    }
+
     /// Creates the result of a test whose output was not compared with an expected file.
     pub fn of(case: TestCase, output: Output, judgement: Judgement) -> Self {
-        Self { case, run: JudgedRun { output, judgement, difference: None } }
+        Self::new(case, JudgedRun { output, judgement, difference: None })
     }
 }
 
@@ -235,6 +274,7 @@ impl Failed {
             case: Some(case),
             outcome: Outcome::Fail,
             reason,
+            changed: ChangedInputs::default(),
         }
     }
 
@@ -242,7 +282,7 @@ impl Failed {
     pub fn unrunnable(unrunnable: Unrunnable) -> Self {
         let reason = format!("cannot run the test: {unrunnable}");
         let Unrunnable { name, id, .. } = unrunnable;
-        Self { name, id, case: None, outcome: Outcome::Fail, reason }
+        Self { name, id, case: None, outcome: Outcome::Fail, reason, changed: ChangedInputs::default() }
     }
 
     /// Creates the failure of a test if only its number is known.
@@ -253,6 +293,13 @@ impl Failed {
             variant: "unknown".into(),
             detail: None,
         };
-        Self { id: name.path(), name, case: None, outcome: Outcome::Fail, reason }
+        Self {
+            id: name.path(),
+            name,
+            case: None,
+            outcome: Outcome::Fail,
+            reason,
+            changed: ChangedInputs::default(),
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -10,6 +11,7 @@ use flotilla_messages::TestContent;
 use flotilla_messages::inputs::{Digest, Hasher};
 
 use crate::content::digest_of;
+use crate::kit::unix_nanos;
 
 /// Maximum number of digests to remember. Tests that share files run one after the other.
 const REMEMBERED: usize = 4096;
@@ -18,16 +20,25 @@ const REMEMBERED: usize = 4096;
 #[derive(Debug, Default)]
 pub struct TestDigests {
     root: PathBuf,
-    files: HashMap<String, Digest>,
+    /// When the run began, in nanoseconds since 1970.
+    began: i64,
+    /// `None` for a file that was written or removed since then.
+    files: HashMap<String, Option<Digest>>,
 }
 
 impl TestDigests {
-    /// Creates the digests of the tests of the tree at `root`.
+    /// Creates the digests of the tests of the tree at `root`, for a run that begins now.
     pub fn new(root: PathBuf) -> Self {
-        Self { root, files: HashMap::new() }
+        Self { root, began: unix_nanos(), files: HashMap::new() }
     }
 
-    /// Returns a number that identifies a test's content; never 0.
+    /// Forgets all files, which may have changed since they were read.
+    pub fn forget(&mut self) {
+        self.files.clear();
+    }
+
+    /// Returns a number that identifies a test's content; 0 if a file was written during the run, since the test may
+    /// have seen other content.
     pub fn of(&mut self, content: &TestContent) -> u64 {
         let mut hasher = Hasher::new();
         hasher.update(&content.digest.0);
@@ -35,10 +46,11 @@ impl TestDigests {
             if self.files.len() >= REMEMBERED {
                 self.files.clear();
             }
-            let digest = self.files.entry(file.clone()).or_insert_with_key(|file| {
-                // A test without its file fails. The file's absence is part of its content.
-                of_file(&self.root.join(file)).unwrap_or(Digest([0; Digest::SIZE]))
-            });
+            let digest = self
+                .files
+                .entry(file.clone())
+                .or_insert_with_key(|file| as_of(self.began, &self.root.join(file)));
+            let Some(digest) = digest else { return 0 };
             hasher.update(&digest.0);
         }
         number(&hasher.digest())
@@ -81,6 +93,21 @@ fn number(digest: &Digest) -> u64 {
     u64::from_be_bytes(*first).max(1)
 }
 
+/// Returns the digest that a file has had since `began`; `None` if it was written or removed later.
+fn as_of(began: i64, path: &Path) -> Option<Digest> {
+    // A test without its file fails. The file's absence is part of its content.
+    const ABSENT: Digest = Digest([0; Digest::SIZE]);
+    let (digest, dated) = match fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => {
+            (File::open(path).and_then(digest_of).unwrap_or(ABSENT), metadata)
+        }
+        Ok(_) => return Some(ABSENT),
+        Err(_) => (ABSENT, path.ancestors().skip(1).find_map(|above| fs::metadata(above).ok())?),
+    };
+    (dated.ctime().saturating_mul(1_000_000_000).saturating_add(dated.ctime_nsec()) <= began)
+        .then_some(digest)
+}
+
 /// Returns the digest of a regular file. Another one, such as a pipe, might never end.
 fn of_file(path: &Path) -> io::Result<Digest> {
     if !fs::metadata(path)?.is_file() {
@@ -105,6 +132,17 @@ mod tests {
         assert_ne!(digest(), first);
         fs::write(dir.path().join("a.js"), "1").unwrap();
         assert_eq!(digest(), first);
+    }
+
+    #[test]
+    fn the_content_is_unknown_if_a_file_was_written_or_removed_during_the_run() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("a.js"), "1").unwrap();
+        for file in ["a.js", "gone.js"] {
+            let content = TestContent { digest: Digest::of(b"case"), files: vec![file.into()] };
+            let of = |began| TestDigests { began, ..TestDigests::new(dir.path().to_owned()) }.of(&content);
+            assert!(of(0) == 0 && of(i64::MAX) != 0, "{file}");
+        }
     }
 
     #[test]

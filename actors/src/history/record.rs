@@ -30,7 +30,8 @@ impl NewVerdict {
     /// Takes the verdict from a test's report. The content is not known yet.
     pub fn of(report: &TestReport, variation: String) -> Self {
         let millis = report.output.as_ref().map(|output| output.duration.min(LONGEST).as_millis() as u32);
-        let (id, result, flaky) = (report.id.clone(), report.verdict(), report.flaky());
+        let flaky = report.flaky() && report.attempts().all(|attempt| attempt.changed.is_empty());
+        let (id, result) = (report.id.clone(), report.verdict());
         Self { id, variation, result, millis, flaky, content: 0 }
     }
 }

@@ -11,6 +11,7 @@ use flotilla_messages::{Cases, EventKind, PeerNews, PeerPart, Place, RunHeader, 
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
+use super::changes::InputWatch;
 use super::event::RunEvent;
 use super::options::{RunError, RunOptions};
 use super::peers::{Nobody, Peers, StopPeers};
@@ -95,15 +96,15 @@ pub async fn drive(
     let header = std::mem::take(&mut options.header);
     let (scheduler, aggregator) = start_actors(&options, header, Arc::clone(&cases), reporters, &events)?;
     for (peer, reason) in options.unusable_peers.drain(..) {
-        aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(PeerNews {
-            peer,
-            part: PeerPart::Out { reason },
-        })));
+        let news = PeerNews { peer, part: PeerPart::Out { reason } };
+        aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
     }
+    let watch = start_watch(&options, &cases, &scheduler, &aggregator)?;
     let peers = options.peers.take().map(|peers| {
         let without_us = if jobs.is_none() { Some(LOCAL) } else { None };
         let (scheduler, aggregator) = (scheduler.clone(), aggregator.clone());
-        Peers::new(peers, &options, Arc::clone(&cases), scheduler, aggregator, without_us)
+        let (cases, watch) = (Arc::clone(&cases), Arc::clone(&watch));
+        Peers::new(peers, &options, cases, watch, scheduler, aggregator, without_us)
     });
     let scratch_dir = scratch::of(&run);
     let owner = events.clone();
@@ -123,6 +124,7 @@ pub async fn drive(
         trials: Trials::new(options.trials, trial_failed),
         viewer: options.viewer.take(),
         permits: options.permits,
+        review: Some(Arc::new(move |test, result| watch.review(test, result))),
     };
     let LocalExecutor { join, control, sandbox } = match jobs {
         Some(jobs) => start_local(jobs, options.max_heavy, setup, options.sandbox, cases, &scheduler)
@@ -269,6 +271,19 @@ fn start_actors(
     });
     listing.map_err(|source| RunError::Prepare { what: "start a thread for listing", source })?;
     Ok((scheduler, aggregator))
+}
+
+/// Begins to watch the engines. The reaper and the lister start meanwhile, which the first test waits for anyway.
+fn start_watch(
+    options: &RunOptions,
+    cases: &Arc<dyn Cases>,
+    scheduler: &Addr<Scheduler>,
+    aggregator: &Addr<ResultAggregator>,
+) -> Result<Arc<InputWatch>, RunError> {
+    let (root, builtin) = (options.root.clone(), options.builtin.first().map(Into::into).unwrap_or_default());
+    let (aggregator, scheduler) = (aggregator.clone().recipient(), scheduler.clone().recipient());
+    InputWatch::start(options.watch.clone(), root, builtin, Arc::clone(cases), aggregator, scheduler)
+        .map_err(|source| RunError::Prepare { what: "start a thread that watches the engine", source })
 }
 
 /// Sends events to the run later. Time during which the run is paused does not count.

@@ -15,6 +15,7 @@
 //! | [`proxy`] | a peer as an executor of a run |
 //! | [`history`] | expected durations, and the thread that reads and writes the history |
 //! | [`daemon_client`] | the client side of the Local port |
+//! | `changes` | engines and inputs that change under the run |
 //! | `drive` | [`run`]: builds everything, waits for the end, cleans up |
 //! | `peers` | starts and ends the proxies of peers, and decides when a peer is dialled again |
 //! | `sandbox` | this machine's executor if its tests are confined |
@@ -24,12 +25,13 @@
 //! | `suspend_signal` | how a run handles the signal of Ctrl-Z |
 //! | `event` | the events that the driving future waits for |
 //!
-//! Threads: one actix system. The lister, the history and the maker of cases for peers have one thread each.
+//! Threads: one actix system. The lister, the history, the watch and the maker of cases for peers have one thread each.
 //!
 //! Invariants: each test gets one verdict, or the run reports that it did not end. Nothing that a peer sends changes
 //! which test a verdict belongs to.
 
 pub mod aggregator;
+mod changes;
 pub mod daemon_client;
 mod drive;
 mod event;
@@ -48,6 +50,7 @@ mod terminal;
 #[cfg(test)]
 mod tests;
 
+pub use changes::WatchOptions;
 pub use drive::{drive, run};
 pub use event::RunEvent;
 pub use options::{PeersOptions, RunError, RunOptions};

@@ -14,6 +14,7 @@ use crate::content::inputs::Selection;
 use crate::execution::pool::Permits;
 use crate::execution::process::OutputViewer;
 use crate::net::link::Timing;
+use crate::run::changes::WatchOptions;
 use crate::run::daemon_client::DaemonSession;
 use crate::run::history::DurationEstimates;
 use crate::run::proxy::Target;
@@ -76,6 +77,8 @@ pub struct RunOptions {
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// How the tests on this machine are confined, if they are.
     pub sandbox: Option<SandboxOptions>,
+    /// The engines that must not change under the run.
+    pub watch: WatchOptions,
     /// The peers that may run tests as well.
     pub peers: Option<PeersOptions>,
     /// Known peers that cannot be used: name and reason. Only for the reports.

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Recipient};
@@ -19,7 +19,7 @@ use crate::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult, Order,
 };
 use crate::execution::job_host::{HostOwner, HostSetup, JobHost};
-use crate::execution::pool::{Permit, Permits, Setup};
+use crate::execution::pool::{Permit, Permits, Review, Setup};
 use crate::execution::scratch;
 use crate::kit::shell::run_later;
 
@@ -35,7 +35,7 @@ pub struct SandboxOptions {
 /// The leases of a sandbox that have no result yet, and where results go.
 struct SandboxLeases {
     executor: ExecutorId,
-    scheduler: Recipient<ExecutorEvent>,
+    events: ReviewQueue,
     open: RefCell<BTreeMap<LeaseId, Lease>>,
     permits: Option<Arc<Permits>>,
     claimed: RefCell<BTreeMap<LeaseId, Permit>>,
@@ -43,17 +43,37 @@ struct SandboxLeases {
 
 impl SandboxLeases {
     fn report(&self, kind: ExecutorEventKind) {
-        match &kind {
+        let test = match &kind {
             // The run has chosen the credit.
             ExecutorEventKind::Ready { .. } => return,
             ExecutorEventKind::Finished { lease, .. } => {
-                self.open.borrow_mut().remove(lease);
                 self.claimed.borrow_mut().remove(lease);
+                self.open.borrow_mut().remove(lease).map(|lease| lease.test)
             }
-            _ => {}
-        }
-        self.scheduler.do_send(ExecutorEvent { executor: self.executor, kind });
+            _ => None,
+        };
+        // The thread lives as long as the sender.
+        let _ = self.events.send((test, ExecutorEvent { executor: self.executor, kind }));
     }
+}
+
+/// Takes events for the scheduler, each result with its test.
+type ReviewQueue = mpsc::Sender<(Option<CaseId>, ExecutorEvent)>;
+
+/// Starts a thread that reviews results, which waits for the disk. Other events pass through it to stay in order.
+fn start_reviews(review: Option<Review>, scheduler: Recipient<ExecutorEvent>) -> io::Result<ReviewQueue> {
+    let (queue, events): (ReviewQueue, _) = mpsc::channel();
+    std::thread::Builder::new().name("reviews".into()).spawn(move || {
+        for (test, mut event) in events {
+            if let (Some(review), Some(test), ExecutorEventKind::Finished { ending, .. }) =
+                (&review, test, &mut event.kind)
+            {
+                review(test, ending);
+            }
+            scheduler.do_send(event);
+        }
+    })?;
+    Ok(queue)
 }
 
 /// The job host of a run.
@@ -92,7 +112,7 @@ impl Sandbox {
         };
         let leases = Rc::new(SandboxLeases {
             executor,
-            scheduler,
+            events: start_reviews(setup.review, scheduler)?,
             open: RefCell::default(),
             permits: setup.permits,
             claimed: RefCell::default(),
@@ -125,7 +145,7 @@ pub(super) struct SandboxPool {
 impl SandboxPool {
     /// Starts the thread that makes cases.
     pub fn new(sandbox: Rc<Sandbox>, cases: Arc<dyn Cases>) -> io::Result<Self> {
-        Ok(Self { sandbox, maker: CaseMaker::start(cases)?, making: BTreeSet::new() })
+        Ok(Self { sandbox, maker: CaseMaker::start(cases, None)?, making: BTreeSet::new() })
     }
 
     /// Hands a test to the sandbox as soon as it has its permit, unless its lease ends first.
@@ -177,7 +197,7 @@ impl Handler<Order> for SandboxPool {
 impl Handler<MadeCases> for SandboxPool {
     type Result = ();
 
-    fn handle(&mut self, MadeCases(made): MadeCases, context: &mut Self::Context) {
+    fn handle(&mut self, MadeCases(made, _): MadeCases, context: &mut Self::Context) {
         for (lease, case) in made {
             match case {
                 _ if !self.making.contains(&lease) => {}

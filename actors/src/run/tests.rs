@@ -45,6 +45,7 @@ fn options() -> RunOptions {
         viewer: None,
         permits: None,
         sandbox: None,
+        watch: Default::default(),
         peers: None,
         unusable_peers: Vec::new(),
         header: RunHeader::default(),

@@ -89,6 +89,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         viewer: None,
         permits: None,
         sandbox: None,
+        watch: Default::default(),
         peers: None,
         unusable_peers: Vec::new(),
         header: RunHeader::default(),

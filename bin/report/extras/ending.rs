@@ -26,6 +26,8 @@ pub struct Ending {
     skips: Skips,
     /// The lines of the first tests that left processes behind.
     leaks: Vec<String>,
+    /// The lines of the first tests that rest on changed files, and the number of the others.
+    changed: (Vec<String>, u64),
 }
 
 /// How to run only the failed tests again.
@@ -56,7 +58,15 @@ impl Ending {
     /// tests again.
     pub fn new(console: Console, cases: Arc<dyn Cases>, lists_failures: bool, rerun: Option<Rerun>) -> Self {
         let failed = lists_failures.then(FailedTests::default);
-        Self { console, cases, failed, rerun, skips: Skips::default(), leaks: Vec::new() }
+        Self {
+            console,
+            cases,
+            failed,
+            rerun,
+            skips: Skips::default(),
+            leaks: Vec::new(),
+            changed: (Vec::new(), 0),
+        }
     }
 
     fn end(&mut self, end: &RunEnd) {
@@ -68,6 +78,10 @@ impl Ending {
         lines.append(&mut self.leaks);
         if let more @ 1.. = end.summary.counts.leaked.saturating_sub(NAMED as u64) {
             lines.push(format!("  ... and {more} more leaked"));
+        }
+        lines.append(&mut self.changed.0);
+        if let more @ 1.. = self.changed.1 {
+            lines.push(format!("  ... and {more} more with changed files"));
         }
         lines.extend(self.without_verdict(end));
         lines.extend(places::places(end));
@@ -127,6 +141,12 @@ impl Reporter for Ending {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
+            match (report.changed_note(), &mut self.changed) {
+                (Some(note), (lines, _)) if lines.len() < NAMED => {
+                    lines.push(format!("  {}: {}: {note}", report.name, report.verdict()));
+                }
+                (note, (_, more)) => *more += u64::from(note.is_some()),
+            }
             if let Some(left) = report.leftovers().filter(|_| self.leaks.len() < NAMED) {
                 self.leaks.push(format!("  {}: LEAK: left behind: {left}", report.name));
             }

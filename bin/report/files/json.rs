@@ -32,6 +32,7 @@ pub struct Json {
     /// The tests that skipped themselves, by reason.
     skips: BTreeMap<Skip, TestNames>,
     leaks: Vec<Leak>,
+    changed: BTreeMap<String, TestNames>,
     durations: f64,
     /// Number of runs, which `test_total` contains as in V8.
     tests: u64,
@@ -56,6 +57,9 @@ struct Document<'a> {
     /// The tests that left processes behind.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     left_behind: &'a [Leak],
+    /// The tests that rest on changed files, by the note that says so.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    changed_inputs: &'a BTreeMap<String, TestNames>,
     /// Listed tests without a verdict, because the run ended early.
     not_run: TestNames,
     /// Those of them that no executor could finish.
@@ -160,6 +164,7 @@ impl Json {
             verdicts: BTreeMap::new(),
             skips: BTreeMap::new(),
             leaks: Vec::new(),
+            changed: BTreeMap::new(),
             durations: 0.0,
             tests: 0,
         }
@@ -184,6 +189,7 @@ impl Json {
             verdicts: self.verdicts.iter().map(|(verdict, names)| (verdict.as_str(), names)).collect(),
             skipped: skipped(&*self.cases, self.skips.clone()),
             left_behind: &self.leaks,
+            changed_inputs: &self.changed,
             not_run,
             infrastructure_errors: unfinished.collect(),
         };
@@ -212,6 +218,9 @@ impl Reporter for Json {
                 if let Some(processes) = report.leftovers() {
                     let (name, variant) = (report.name.path(), report.name.variation());
                     self.leaks.push(Leak { name, variant, processes });
+                }
+                if let Some(note) = report.changed_note() {
+                    self.changed.entry(note).or_default().add(&report.name);
                 }
                 for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
                     top.note(report, &self.context);

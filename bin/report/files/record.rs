@@ -49,6 +49,9 @@ pub struct Record {
     /// The peer on which the test ended unexpectedly, if it ended as expected here. V8 does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs_on: Option<String>,
+    /// The note on files that changed under the run. V8 does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_inputs: Option<String>,
     #[serde(flatten)]
     pub detail: Detail,
 }
@@ -154,6 +157,7 @@ impl Record {
             queued: report.times.queued.as_secs_f64(),
             transfer: report.times.transfer.as_secs_f64(),
             differs_on: report.differs_on.clone(),
+            changed_inputs: report.changed.note(),
             detail,
         }
     }

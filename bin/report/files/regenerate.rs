@@ -83,6 +83,10 @@ impl Regenerate {
                 }
                 continue;
             };
+            if let Some(note) = attempt.changed.note().filter(|_| !attempt.as_expected) {
+                self.leave(&report.name, &format!("it {note}"));
+                continue;
+            }
             let wanted = match (attempt.outcome, attempt.as_expected) {
                 // A missing file counted as an empty one.
                 (Outcome::Pass, true) if !path.is_file() => Wanted::New(Vec::new()),

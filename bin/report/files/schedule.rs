@@ -95,6 +95,7 @@ mod tests {
             attempt: 1,
             times: Times::default(),
             differs_on: None,
+            changed: Default::default(),
             earlier: Vec::new(),
         }
     }

@@ -11,6 +11,9 @@ pub fn announcement(reason: StopReason) -> &'static str {
         // The option is not named: --until-fail stops there as well.
         StopReason::TooManyFailures(1) => "Stopping after the first failure.",
         StopReason::TooManyFailures(_) => "Too many failures, exiting (--exit-after-n-failures).",
+        StopReason::EngineChanged => {
+            "The engine has changed: stopping tests (--changing-inputs=allow goes on)."
+        }
         StopReason::Broken | StopReason::Infrastructure => "The run cannot continue: stopping tests.",
     }
 }
@@ -26,6 +29,7 @@ pub fn reason(summary: &Summary) -> Option<String> {
         StopReason::TooManyFailures(count) => {
             format!("stopped after {count} failures: --exit-after-n-failures")
         }
+        StopReason::EngineChanged => "the engine has changed".into(),
         StopReason::Broken => "the run was aborted".into(),
         StopReason::Infrastructure => "infrastructure error".into(),
     })

@@ -154,7 +154,8 @@ pub fn expectation(report: &TestReport) -> String {
         .map(|reason| format!("\n{reason}"))
         .unwrap_or_default();
     let doubt = report.doubt().map(|doubt| format!("\nDoubtful: {doubt}")).unwrap_or_default();
-    format!("expected {expected}, got {}{why}{reason}{doubt}", report.outcome)
+    let changed = report.changed.note().map(|note| format!("\nIt {note}.")).unwrap_or_default();
+    format!("expected {expected}, got {}{why}{reason}{doubt}{changed}", report.outcome)
 }
 
 /// Formats a failure for a line: `FAIL: ended with exit code 1`, or what was expected if that was no plain pass.

@@ -273,6 +273,7 @@ mod tests {
             attempt: 2,
             times: Times::default(),
             differs_on: None,
+            changed: Default::default(),
             earlier: Vec::new(),
         }));
         assert_eq!(through(&event), event);

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::hash::Hasher;
+use std::path::PathBuf;
 use std::sync::PoisonError;
 
 use flotilla_messages::hash::Fnv;
@@ -9,7 +10,7 @@ use flotilla_messages::{CaseId, Cases, Entry, Skip, TestCase, TestGroup, Unrunna
 
 use crate::expectations::{AppliedRule, Outcomes};
 use crate::files::select::{Pattern, Selector};
-use crate::kind::{SkippedByHost, Strictness, TestFlags};
+use crate::kind::{SkippedByHost, Source, Strictness, TestFlags};
 use crate::kit::options::{Filter, Framework};
 use crate::kit::shard::{Shard, Sharding};
 use crate::plan::instance::TestInstance;
@@ -528,6 +529,13 @@ impl Cases for Tree {
                 }
             })
         }))
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        match self.source_of(id)? {
+            Source::File(path) => Some(path),
+            Source::Text(_) => None,
+        }
     }
 
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {

@@ -10,6 +10,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::Hasher;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::hash::Fnv;
@@ -491,6 +492,11 @@ impl Cases for Products {
         let first = self.trees.get(product).map_or(0, |(_, tree)| tree.random_seed());
         add_to_detail(&mut name, self.repeats.words(round, self.repeats.seed(first, round)).as_slice());
         name
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        let (tree, own) = self.tree_of(id)?;
+        tree.source_file(own)
     }
 
     fn skipped(&self) -> u64 {

@@ -160,14 +160,18 @@ impl Tree {
     /// # Errors
     /// The source cannot be read, or there is no such test.
     pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
-        let test_file = TestInstance::from_id(id).and_then(|(index, _)| self.test_files().get(index));
-        let found = test_file.and_then(|test_file| Some((test_file, self.suite(test_file)?)));
-        let path = match found.map(|(test_file, suite)| suite.kind.source(self.test_ref(test_file))) {
+        let path = match self.source_of(id) {
             Some(Source::Text(text)) => return Ok(text.into_bytes()),
             Some(Source::File(path)) => path,
             None => PathBuf::new(),
         };
         read(&path).map_err(|source| ReadError { path, source })
+    }
+
+    /// Returns where a test's source is; `None` if there is no such test.
+    pub(crate) fn source_of(&self, id: CaseId) -> Option<Source> {
+        let test_file = self.test_files().get(TestInstance::from_id(id)?.0)?;
+        Some(self.suite(test_file)?.kind.source(self.test_ref(test_file)))
     }
 
     /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that cannot be read.

@@ -8,12 +8,14 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `beside` | the files that an engine loads from its own directory |
 //! | `elf` | reads one ELF file |
 //! | `search` | where the dynamic loader finds a library |
 //! | `survey` | [`survey()`]: what an engine needs, on the client |
 //! | `host` | [`Host`]: what a machine provides, on the peer |
 //! | `version` | how symbol versions compare |
 
+mod beside;
 mod elf;
 mod host;
 mod search;
@@ -22,6 +24,7 @@ mod survey;
 mod tests;
 mod version;
 
+pub use beside::with_files_beside;
 pub use elf::ElfError;
 pub use host::Host;
 pub use survey::{Survey, SurveyError, survey};

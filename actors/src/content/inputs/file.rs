@@ -15,7 +15,7 @@ const ATTEMPTS: usize = 3;
 /// The number of bytes to read at a time.
 const BUFFER: usize = 128 << 10;
 /// The maximum size in bytes of files whose content is kept.
-const SMALL: u64 = 64 << 10;
+pub(super) const SMALL: u64 = 64 << 10;
 
 /// The values by which a change of a file is detected without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,6 +11,7 @@
 //! | `unsent` | [`UnsentInputs`]: what was left out, and the tests that need it |
 //! | `stat_cache` | [`StatCache`]: digests of files that have not changed since they were read |
 //! | `packs` | [`Packs`]: the blobs that a peer lacks, pack by pack |
+//! | `watched` | [`WatchedFile`]: whether a file still has the content that a run began with |
 //! | `error` | [`ScanError`], [`SendError`] |
 
 mod error;
@@ -23,6 +24,7 @@ mod stat_cache;
 mod tests;
 mod tree;
 mod unsent;
+mod watched;
 
 pub use error::{ScanError, SendError};
 pub use packs::Packs;
@@ -30,3 +32,4 @@ pub use scan::{LEFT_OUT, Placed, Selection, scan};
 pub use stat_cache::{SaveError, StatCache};
 pub use tree::{Counts, Source, Tree};
 pub use unsent::UnsentInputs;
+pub use watched::{ScannedFile, WatchedFile};

@@ -1,7 +1,7 @@
 //! Makes a tree of files on disk.
 
 use crate::kit::unix_nanos;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -19,6 +19,7 @@ use super::link;
 use super::stat_cache::{StatCache, StatRecord};
 use super::tree::{Builder, Counts, Source, Tree};
 use super::unsent::UnsentInputs;
+use super::watched::ScannedFile;
 
 /// Names of directories that no test reads and that change all the time. They are not sent.
 pub const LEFT_OUT: [&str; 4] = [".git", ".hg", ".svn", "__pycache__"];
@@ -67,9 +68,9 @@ struct Base {
 /// The form that an entry takes in the tree.
 enum Shipped {
     Directory,
-    Leaf(EntryKind),
+    Link(EntryKind, PathBuf),
     Unsent(String),
-    File { node: EntryKind, source: Source, record: Option<StatRecord>, read: bool },
+    File { node: EntryKind, source: Source, stat: Stat, record: Option<StatRecord>, read: bool },
 }
 
 /// Makes the tree of a selection. Files that the cache knows to be unchanged are not read. The others are added to the
@@ -113,6 +114,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let mut files = BTreeMap::new();
     let mut counts = Counts::default();
     let mut records = Vec::new();
+    let (mut scanned, mut links) = (Vec::new(), Vec::new());
     let placed = bases.into_iter().skip(1).map(|base| base.place).collect();
     let mut unsent = UnsentInputs { reasons: BTreeMap::new(), placed };
     for (place, shipped) in shipped {
@@ -122,13 +124,22 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
                 continue;
             }
             Shipped::Directory => None,
-            Shipped::Leaf(node) => Some(node),
-            Shipped::File { node, source, record, read } => {
+            Shipped::Link(node, path) => {
+                links.push(path);
+                Some(node)
+            }
+            Shipped::File { node, source, stat, record, read } => {
                 counts.files += 1;
                 counts.bytes += source.size;
                 counts.read += u64::from(read);
                 records.extend(record);
                 if let EntryKind::File { digest, .. } = node {
+                    scanned.push(ScannedFile {
+                        path: source.path.clone(),
+                        digest,
+                        stat,
+                        settled: record.is_some(),
+                    });
                     // A tree may not have more files than fit into a u32.
                     let order = u32::try_from(counts.files).unwrap_or(u32::MAX);
                     files.entry(digest).or_insert(Source { order, ..source });
@@ -140,7 +151,21 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     }
     cache.absorb(records);
     let (root, directories) = builder.finish()?;
-    Ok(Tree { root, directories, files, counts, unsent })
+    scanned.extend(linked(links, &scanned));
+    Ok(Tree { root, directories, files, counts, unsent, scanned })
+}
+
+/// Returns the links that lead to one of these files, each with the content of that file.
+fn linked(links: Vec<PathBuf>, files: &[ScannedFile]) -> Vec<ScannedFile> {
+    if links.is_empty() {
+        return Vec::new();
+    }
+    let by_inode: HashMap<_, _> = files.iter().map(|file| ((file.stat.dev, file.stat.ino), file)).collect();
+    let follow = |path: PathBuf| {
+        let Stat { dev, ino, .. } = Stat::of(&fs::metadata(&path).ok()?);
+        Some(ScannedFile { path, ..**by_inode.get(&(dev, ino))? })
+    };
+    links.into_iter().filter_map(follow).collect()
 }
 
 /// Returns the paths that are not inside any of the others.
@@ -202,7 +227,8 @@ fn ship(
     }
     if kind.is_symlink() {
         let below = place.strip_prefix(&base.place).unwrap_or(place);
-        return Ok(Shipped::Leaf(EntryKind::Symlink { target: link::target(&base.root, below, path)? }));
+        let target = link::target(&base.root, below, path)?;
+        return Ok(Shipped::Link(EntryKind::Symlink { target }, path.clone()));
     }
     if !kind.is_file() {
         return Err(ScanError::Special(path.clone()));
@@ -221,5 +247,5 @@ fn ship(
     };
     let source = Source { path: path.clone(), size: stat.size, order: 0, content };
     let node = EntryKind::File { digest, size: stat.size, mode: FileMode::of(stat.mode) };
-    Ok(Shipped::File { node, source, record: StatRecord::settled(stat, digest, began), read })
+    Ok(Shipped::File { node, source, stat, record: StatRecord::settled(stat, digest, began), read })
 }

@@ -10,6 +10,7 @@ use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Na
 
 use super::error::ScanError;
 use super::unsent::UnsentInputs;
+use super::watched::ScannedFile;
 
 /// The files of a run as a Merkle tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub struct Tree {
     pub counts: Counts,
     /// What was selected, but cannot be sent.
     pub unsent: UnsentInputs,
+    /// All files, including equal ones, and the links to them.
+    pub scanned: Vec<ScannedFile>,
 }
 
 impl Tree {

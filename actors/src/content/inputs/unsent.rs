@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::content::TestContent;
-use flotilla_messages::{Arg, Program, TestCase};
+use flotilla_messages::TestCase;
+use flotilla_messages::content::named_files;
 
 /// What was left out of a tree. The tests that name it are not sent either.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,18 +21,7 @@ impl UnsentInputs {
         if self.reasons.is_empty() {
             return None;
         }
-        let setup = case.setup.as_deref();
-        let programs = setup.map(|setup| &setup.program).into_iter().chain([&case.program]);
-        let shells = programs.filter_map(|program| match program {
-            Program::Shell(shell) => Some(shell),
-            Program::Builtin => None,
-        });
-        let others =
-            shells.chain(setup.into_iter().flat_map(|setup| &setup.args)).filter_map(|arg| match arg {
-                Arg::Path(path) | Arg::Embedded { path, .. } => Some(path),
-                Arg::Text(_) | Arg::Compiled | Arg::Harness => None,
-            });
-        TestContent::of(case).files.iter().chain(others).find_map(|file| self.reason(Path::new(file)))
+        named_files(case).find_map(|file| self.reason(Path::new(file)))
     }
 
     /// Returns why this place, or a link on the way to it, was left out.

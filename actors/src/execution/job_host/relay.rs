@@ -47,6 +47,7 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         scratch: setup.scratch.into(),
         client: setup.client,
         permits: None,
+        review: None,
         trials: Trials::new(setup.trials, move |reason| for_trials.send(&HostEvent::TrialFailed(reason))),
         viewer: setup.viewed.then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
     };

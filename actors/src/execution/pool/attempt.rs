@@ -140,7 +140,7 @@ fn run_case(
             }
             let difference = difference(&case, &output, &judgement, expected.as_deref());
             let run = JudgedRun { output, judgement, difference };
-            LeaseResult::Judged(Box::new(Judged { case, run }))
+            LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
         (Err(error), _) if setup.client.is_some() && is_machines_fault(&error) => {
             LeaseResult::Unable { reason: rewritten(error.to_string()) }

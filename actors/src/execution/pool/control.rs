@@ -15,10 +15,13 @@ use super::leased_test::QueuedTest;
 use super::permits::Permits;
 use super::setups::Setups;
 use super::trials::Trials;
-use crate::execution::executor::LeaseId;
+use crate::execution::executor::{LeaseId, LeaseResult};
 use crate::execution::marker::RunId;
 use crate::execution::orphans::Orphans;
 use crate::execution::process::{Launcher, OutputViewer, PausedProcess, StopSignal, StopStage};
+
+/// Amends the result of a test that has just ended. It may block.
+pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
 
 /// The settings that all tests of a run share on this machine.
 pub struct Setup {
@@ -39,7 +42,7 @@ pub struct Setup {
     /// The directory of files that are put together for tests; created for the first such file.
     pub scratch: PathBuf,
     /// The client's paths, if the tests are from another machine. What this machine cannot do is then
-    /// [`Unable`](crate::execution::executor::LeaseResult::Unable), not a failure.
+    /// [`Unable`](LeaseResult::Unable), not a failure.
     pub client: Option<ClientPaths>,
     /// The trials of the run's engines.
     pub trials: Trials,
@@ -47,6 +50,8 @@ pub struct Setup {
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// The permits from this machine's daemon, if tests need them.
     pub permits: Option<Arc<Permits>>,
+    /// Sees each result before it is sent.
+    pub review: Option<Review>,
 }
 
 /// Shared state of a pool's threads, and the means to stop them from any thread, even after the pool's actor has ended.
@@ -240,6 +245,7 @@ mod tests {
             trials: Trials::default(),
             viewer: None,
             permits: None,
+            review: None,
         };
         Control::new(NonZeroUsize::MIN, setup).unwrap()
     }

@@ -34,7 +34,7 @@ mod tree_file;
 mod trials;
 
 pub use client_paths::ClientPaths;
-pub use control::{Control, Setup};
+pub use control::{Control, Review, Setup};
 pub use debugging::{DebuggingError, debug};
 pub use leased_test::{LeasedTest, QueuedTest};
 pub use local::LocalPool;

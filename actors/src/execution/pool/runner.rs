@@ -45,7 +45,11 @@ impl Handler<RunNext> for ProcessRunner {
 
     fn handle(&mut self, _: RunNext, _: &mut Self::Context) {
         let Some(QueuedTest { lease, test, .. }) = self.control.take() else { return };
-        let ending = self.answer(lease, test);
+        let id = test.id(lease);
+        let mut ending = self.answer(lease, test);
+        if let Some(review) = &self.control.setup.review {
+            review(id, &mut ending);
+        }
         self.report(ExecutorEventKind::Finished { lease, ending });
     }
 }

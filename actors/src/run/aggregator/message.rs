@@ -41,11 +41,12 @@ impl Attempt {
 
     /// Returns the test's own number of reruns, if it has one.
     pub fn retries(&self) -> Option<u32> {
-        match &self.ending {
-            LeaseResult::Judged(judged) => judged.case.retries,
-            LeaseResult::Failed(failed) => failed.case.as_ref()?.retries,
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => None,
-        }
+        self.ending.case()?.retries
+    }
+
+    /// Returns true if the test ran with other content than the run began with.
+    pub fn ran_with_changes(&self) -> bool {
+        self.ending.changed().is_some_and(|changed| !changed.files.is_empty())
     }
 }
 

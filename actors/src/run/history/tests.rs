@@ -106,6 +106,7 @@ fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
         attempt: 1,
         times: Default::default(),
         differs_on: None,
+        changed: Default::default(),
         earlier: Vec::new(),
     })))
 }

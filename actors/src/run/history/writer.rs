@@ -79,8 +79,10 @@ impl HistoryWriter {
         let (jobs, taken) = channel();
         let (gives, kept) = channel();
         let of_thread = known.clone();
+        // Before the first test can change anything.
+        let thread = HistoryThread::new(path, configuration, root, engine);
         let life = move || {
-            let _ = gives.send(HistoryThread::new(path, configuration, root, engine).run(&of_thread, &taken));
+            let _ = gives.send(thread.run(&of_thread, &taken));
         };
         std::thread::Builder::new().name("history".into()).spawn(life)?;
         Ok(Self { known, jobs, kept, noted: Rc::default() })
@@ -223,6 +225,8 @@ struct HistoryThread {
     path: PathBuf,
     configuration: String,
     engine: EngineFiles,
+    /// The engine's stamp when the run began.
+    stamp: u64,
     digests: TestDigests,
     keep_durations: bool,
     db: Option<HistoryDb>,
@@ -243,6 +247,7 @@ impl HistoryThread {
         Self {
             path,
             configuration,
+            stamp: engine.stamp(),
             engine,
             digests: TestDigests::new(root),
             keep_durations: false,
@@ -321,6 +326,7 @@ impl HistoryThread {
 
     fn note(&mut self, noted: Vec<Noted>) {
         let digests = &mut self.digests;
+        digests.forget();
         let noted: Vec<NewVerdict> = noted
             .into_iter()
             .map(|(noted, content)| NewVerdict {
@@ -380,6 +386,10 @@ impl HistoryThread {
 
     fn try_write(&mut self) -> Result<(), DatabaseError> {
         let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        if self.engine.stamp() != self.stamp {
+            // It is unknown which build the verdicts are from.
+            self.engine = EngineFiles::default();
+        }
         db.set_engine(&self.engine)?;
         db.write(&self.waiting, unix_seconds())?;
         self.waiting.clear();

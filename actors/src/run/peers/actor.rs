@@ -21,6 +21,7 @@ use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::kit::reactor_now;
 use crate::net::link::{self, Open};
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
+use crate::run::changes::InputWatch;
 use crate::run::daemon_client::PeerChange;
 use crate::run::options::{PeersOptions, RunOptions};
 use crate::run::proxy::{
@@ -41,6 +42,7 @@ pub(in crate::run) struct Peers {
     keep_output: bool,
     limits: PeerLimits,
     cases: Arc<dyn Cases>,
+    watch: Arc<InputWatch>,
     scheduler: Addr<Scheduler>,
     aggregator: Addr<ResultAggregator>,
     /// The executor of this machine if it runs no tests. It is reported as lost when no peer is left.
@@ -83,6 +85,7 @@ impl Peers {
         peers: PeersOptions,
         options: &RunOptions,
         cases: Arc<dyn Cases>,
+        watch: Arc<InputWatch>,
         scheduler: Addr<Scheduler>,
         aggregator: Addr<ResultAggregator>,
         idle_local_executor: Option<ExecutorId>,
@@ -111,6 +114,7 @@ impl Peers {
             max_heavy: options.max_heavy,
             keep_output: options.keep_passing_output,
             cases,
+            watch,
             scheduler,
             aggregator,
             idle_local_executor,
@@ -142,9 +146,14 @@ impl Peers {
         }
         let (selection, cache, own) =
             (self.options.inputs.clone(), self.options.cache.clone(), context.address());
+        let watch = Arc::clone(&self.watch);
         let life = move || {
             let mut cache = StatCache::load(cache);
-            own.do_send(Scanned(scan(&selection, &mut cache)));
+            let mut tree = scan(&selection, &mut cache);
+            if let Ok(tree) = &mut tree {
+                watch.scanned(std::mem::take(&mut tree.scanned));
+            }
+            own.do_send(Scanned(tree));
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
             }
@@ -172,7 +181,7 @@ impl Peers {
         if let Some(notice) = tree.unsent.notice() {
             self.aggregator.do_send(AggregatorMsg::notice(notice));
         }
-        let maker = match CaseMaker::start(Arc::clone(&self.cases)) {
+        let maker = match CaseMaker::start(Arc::clone(&self.cases), Some(Arc::clone(&self.watch))) {
             Ok(maker) => maker,
             Err(error) => {
                 let why = format!("cannot start a thread for test cases: {error}");

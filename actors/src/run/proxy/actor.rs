@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient, WrapFuture,
 };
+use flotilla_messages::ChangedInputs;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::Place;
 use flotilla_messages::inputs::{Digest, Pack};
@@ -25,7 +26,7 @@ use super::target::Target;
 use super::transfer::{self, Transfer};
 use super::wire_case::{relocate, relocate_programs};
 use crate::content::inputs::{Packs, SendError, Tree};
-use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Order};
+use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
 use crate::net::link::{
@@ -186,6 +187,8 @@ pub struct PeerProxy {
     /// The number of job slots in its Hello.
     slots: usize,
     transfer: Transfer,
+    /// The changed files that the results of leases will rest on.
+    changed: BTreeMap<LeaseId, ChangedInputs>,
     begun: tokio::time::Instant,
     effects: Vec<Effect>,
 }
@@ -204,6 +207,7 @@ impl PeerProxy {
             peer: None,
             slots: 0,
             transfer: Transfer::default(),
+            changed: BTreeMap::new(),
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
         }
@@ -425,7 +429,12 @@ impl CoreActor for PeerProxy {
             Effect::Notice(text) => {
                 self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
             }
-            Effect::News(what) => {
+            Effect::News(mut what) => {
+                if let ExecutorEventKind::Finished { lease, ending } = &mut what
+                    && let Some(changed) = self.changed.remove(lease)
+                {
+                    ending.set_changed(changed);
+                }
                 if matches!(what, ExecutorEventKind::Died { death: Death::JobHost, .. }) {
                     self.job.owner.do_send(ProxyEvent::JobDied { executor: self.executor });
                 }
@@ -505,7 +514,8 @@ impl Handler<Order> for PeerProxy {
 impl Handler<MadeCases> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, MadeCases(made): MadeCases, context: &mut Self::Context) {
+    fn handle(&mut self, MadeCases(made, changed): MadeCases, context: &mut Self::Context) {
+        self.changed.extend(changed);
         for (lease, case) in &made {
             if let Some(reason) = case.as_ref().ok().and_then(|case| self.job.tree.unsent.bars(case)) {
                 self.input(Input::Unsent(*lease, reason.to_owned()), context);

@@ -5,12 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use actix::{Actor, Addr, Handler, Message, Recipient, SyncArbiter, SyncContext};
-use flotilla_messages::Cases;
+use flotilla_messages::{Cases, ChangedInputs};
 
 use super::core::Made;
 use super::wire_case::size;
 use crate::execution::executor::{Failed, Lease, LeaseId};
 use crate::execution::pool::panic_text;
+use crate::run::changes::InputWatch;
 
 /// Maximum number of cases sent together, so that the first ones do not wait for the last.
 const MAX_BATCH_CASES: usize = 32;
@@ -20,6 +21,7 @@ const MAX_BATCH_BYTES: usize = 512 << 10;
 /// Makes the cases of leases, for all proxies of a run, on one thread.
 pub struct CaseMaker {
     cases: Arc<dyn Cases>,
+    watch: Option<Arc<InputWatch>>,
 }
 
 /// A request to make the cases of these leases, in this order.
@@ -30,18 +32,18 @@ pub(crate) struct Make {
     pub to: Recipient<MadeCases>,
 }
 
-/// Some of the requested cases.
+/// Some of the requested cases, and the changed files of those that have any.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct MadeCases(pub Vec<(LeaseId, Made)>);
+pub(crate) struct MadeCases(pub Vec<(LeaseId, Made)>, pub Vec<(LeaseId, ChangedInputs)>);
 
 impl CaseMaker {
-    /// Starts the thread. Must be called inside an actix `System`.
+    /// Starts the thread. Must be called inside an actix `System`. Cases for peers need the `watch`.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub fn start(cases: Arc<dyn Cases>) -> io::Result<Addr<Self>> {
-        let maker = move || Self { cases: Arc::clone(&cases) };
+    pub fn start(cases: Arc<dyn Cases>, watch: Option<Arc<InputWatch>>) -> io::Result<Addr<Self>> {
+        let maker = move || Self { cases: Arc::clone(&cases), watch: watch.clone() };
         // actix panics when a thread cannot be started.
         catch_unwind(AssertUnwindSafe(move || SyncArbiter::start(1, maker)))
             .map_err(|panic| io::Error::other(panic_text(&*panic).to_owned()))
@@ -68,19 +70,21 @@ impl Handler<Make> for CaseMaker {
     type Result = ();
 
     fn handle(&mut self, Make { leases, to }: Make, _: &mut Self::Context) {
-        let mut made = Vec::new();
+        let (mut made, mut changed) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         for lease in leases {
             let case = self.make(lease);
             bytes += case.as_ref().map_or(0, |case| size(case));
+            let files = self.watch.as_ref().map(|watch| watch.on_peer(lease.test, case.as_deref().ok()));
+            changed.extend(files.filter(|files| !files.is_empty()).map(|files| (lease.id, files)));
             made.push((lease.id, case));
             if made.len() >= MAX_BATCH_CASES || bytes >= MAX_BATCH_BYTES {
-                to.do_send(MadeCases(std::mem::take(&mut made)));
+                to.do_send(MadeCases(std::mem::take(&mut made), std::mem::take(&mut changed)));
                 bytes = 0;
             }
         }
         if !made.is_empty() {
-            to.do_send(MadeCases(made));
+            to.do_send(MadeCases(made, changed));
         }
     }
 }

@@ -484,7 +484,7 @@ fn ended(case: Box<TestCase>, ending: RemoteEnding, withdrawn: bool, output_cap:
             run.difference = run.difference.map(|text| untrusted_lines(text, MOST_DIFFERENCE + LONG));
             run.output.left_behind.truncate(MOST_LEFT_BEHIND);
             run.output.left_behind.iter_mut().for_each(|left| left.name = untrusted_text(&left.name, NAME));
-            LeaseResult::Judged(Box::new(Judged { case: *case, run }))
+            LeaseResult::Judged(Box::new(Judged::new(*case, run)))
         }
         RemoteEnding::Failed { outcome, reason } => {
             let outcome = if outcome == Outcome::Crash { Outcome::Crash } else { Outcome::Fail };

@@ -126,6 +126,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             trials: Default::default(),
             viewer: None,
             permits: None,
+            review: None,
         };
         let jobs = NonZeroUsize::new(2).unwrap();
         let pool = LocalPool::new(HERE, jobs, setup, cases, scheduler.clone().recipient()).unwrap();

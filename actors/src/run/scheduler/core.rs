@@ -12,6 +12,7 @@
 //! here and in this module's children; nothing else sees the fields.
 
 mod assign;
+mod changed;
 mod confirm;
 mod explain;
 mod hand_back;
@@ -202,6 +203,7 @@ impl Core {
         if look_for_late {
             self.give_up_holders(now, effects);
         }
+        self.give_up_scanned(effects);
         self.give_up_refused(effects);
     }
 

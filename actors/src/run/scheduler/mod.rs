@@ -10,6 +10,7 @@
 //! | `core/relieve` | what idle executors take from others near the end |
 //! | `core/confirm` | whether an unexpected result of a peer counts, and whether the peer gets more tests |
 //! | `core/rerun` | which tests run again because their outcome was unexpected |
+//! | `core/changed` | failures with changed inputs, which a peer repeats with the scanned content |
 //! | `core/unable` | what becomes of tests that an executor cannot run |
 //! | `core/hand_back` | tests of groups that should run elsewhere |
 //! | `core/lost` | what becomes of the tests of lost executors |

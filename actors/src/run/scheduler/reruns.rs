@@ -1,7 +1,7 @@
 //! The tests that run again because their outcome was unexpected.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::policy::Reruns;
@@ -16,6 +16,8 @@ pub(super) struct RerunQueue {
     tests: BTreeMap<Index, Failing>,
     /// The tests in `tests` that wait for a lease.
     to_run: Vec<Index>,
+    /// The tests in `tests` that need the scanned content, which only peers have.
+    scanned: BTreeSet<Index>,
     /// Number of tests that were unexpected in their first attempt that counts.
     at_first: u64,
 }
@@ -84,6 +86,24 @@ impl RerunQueue {
         self.to_run.push(index);
     }
 
+    /// Records that the next attempt at a queued test needs the scanned content.
+    pub(super) fn want_scanned(&mut self, index: Index) {
+        self.scanned.insert(index);
+    }
+
+    /// Whether the next attempt at this test needs the scanned content.
+    pub(super) fn wants_scanned(&self, index: Index) -> bool {
+        self.scanned.contains(&index)
+    }
+
+    /// Returns the tests that need the scanned content and wait for a lease.
+    pub(super) fn waiting_for_scanned(&self) -> impl Iterator<Item = Index> {
+        self.scanned
+            .iter()
+            .copied()
+            .filter(|index| self.tests.get(index).is_some_and(|test| test.lease.is_none()))
+    }
+
     /// Returns the waiting test whose last attempt took longest, among those that `may` run now; of equally long ones,
     /// the first.
     pub(super) fn longest(&self, may: impl Fn(Index) -> bool) -> Option<Index> {
@@ -120,6 +140,7 @@ impl RerunQueue {
     /// Takes out a test that gets no further attempt.
     pub(super) fn take(&mut self, index: Index) -> Option<Failing> {
         let failing = self.tests.remove(&index)?;
+        self.scanned.remove(&index);
         if failing.lease.is_none() {
             self.stop_waiting(index);
         }

@@ -102,14 +102,16 @@ impl Core {
         while let Some(executor) = self.executors.get(id)
             && executor.has_credit()
         {
-            let within = executor.leased < limit;
-            if executor.is_local() && self.confirm_next(now, id) {
+            let (within, is_local) = (executor.leased < limit, executor.is_local());
+            if is_local && self.confirm_next(now, id) {
                 continue;
             }
             if !within {
                 return;
             }
-            if self.reruns_are_urgent() && self.run_again(now, id) {
+            // Later, no peer may be left that has the scanned content.
+            let repeats = !is_local && self.reruns.waiting_for_scanned().next().is_some();
+            if (repeats || self.reruns_are_urgent()) && self.run_again(now, id) {
                 continue;
             }
             let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {

@@ -26,6 +26,18 @@ impl Core {
         let place = self.executors.place(leased.executor);
         let attempt = Attempt { ending, place, number: leased.attempt, times };
         if let Some(held) = self.confirmations.take(index) {
+            if attempt.ending.changed().is_some() || held.attempt.ending.changed().is_some() {
+                // They ran different things, which says nothing about the peer. The scanned content counts.
+                self.confirmations.give_up(&held.peer);
+                self.update_doubt(&held.peer);
+                let peers_counts = attempt.ran_with_changes() && !held.attempt.ran_with_changes();
+                return self.count_attempt(
+                    index,
+                    if peers_counts { held.attempt } else { attempt },
+                    None,
+                    effects,
+                );
+            }
             let both_skipped = attempt.is_skipped() && held.attempt.is_skipped();
             let differs = attempt.as_expected() && !both_skipped;
             let differs_on = differs.then(|| held.peer.clone());

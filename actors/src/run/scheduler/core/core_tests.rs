@@ -7,6 +7,8 @@ use crate::execution::executor::{Failed, Judged, Lease};
 use crate::run::fake;
 use crate::run::scheduler::CaseRead;
 
+#[path = "changed_tests.rs"]
+mod changes;
 #[path = "group_tests.rs"]
 mod groups;
 #[path = "loss_tests.rs"]

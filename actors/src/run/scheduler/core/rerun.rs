@@ -7,6 +7,7 @@
 //!
 //! If this machine runs tests, all reruns happen here, as [confirmations](super::confirm) do: a peer that passes
 //! everything must not turn its failures into flaky tests. Otherwise, another peer runs them if there is one.
+//! Failures with [changed inputs](super::changed) are the exception.
 //!
 //! A peer's unexpected result that is being confirmed is not yet an attempt that counts. If the confirmation is as
 //! expected, the peer is in doubt and not the test. If the confirmation is unexpected, it is the first attempt.
@@ -31,16 +32,24 @@ impl Core {
         differs_on: Option<String>,
         effects: &mut Vec<Effect>,
     ) {
-        if attempt.is_skipped() && self.reruns.has(index) {
-            // It tested nothing this time, and so does not disprove the failure.
+        if (attempt.is_skipped() && self.reruns.has(index)) || self.ran_something_else(index, &attempt) {
+            // It tested nothing this time, or other content, and so does not disprove the failure.
             return self.end_reruns_of(index, effects);
         }
-        if !attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects) {
+        if self.reruns.wants_scanned(index) {
+            // The failure with changed inputs does not count.
+            self.reruns.take(index);
+        }
+        let needs_scanned = self.needs_scanned(index, &attempt);
+        if needs_scanned || (!attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects)) {
             self.withdraw_copies(index);
             self.leases.count_attempt(index, attempt.number);
             let test = self.table.id(index);
             effects.push(Effect::Tell(AggregatorMsg::Rerun { test, attempt: attempt.clone() }));
             self.reruns.push(index, attempt);
+            if needs_scanned {
+                self.reruns.want_scanned(index);
+            }
             return;
         }
         let earlier = self.reruns.take(index).map(|failing| failing.attempts).unwrap_or_default();
@@ -105,6 +114,9 @@ impl Core {
             return false;
         }
         let Some(executor) = self.executors.get(id) else { return false };
+        if self.reruns.wants_scanned(index) {
+            return !executor.is_local() && !self.strikes.is_suspect(index);
+        }
         if self.executors.has_local() {
             return executor.is_local();
         }

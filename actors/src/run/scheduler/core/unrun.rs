@@ -32,7 +32,7 @@ impl Core {
             Ok(case) => Failed::of(*case, reason),
             Err(Some(unrunnable)) => {
                 let (name, id) = (unrunnable.name, unrunnable.id);
-                Failed { name, id, case: None, outcome: Outcome::Fail, reason }
+                Failed { name, id, case: None, outcome: Outcome::Fail, reason, changed: Default::default() }
             }
             Err(None) => Failed::nameless(test, reason),
         };

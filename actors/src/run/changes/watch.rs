@@ -1,0 +1,209 @@
+//! Names changed files, marks the results that rest on them, and ends the run if an engine changes.
+
+use std::collections::HashMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use actix::Recipient;
+use flotilla_messages::content::named_files;
+use flotilla_messages::untrusted::LONG;
+use flotilla_messages::{CaseId, Cases, ChangedInputs, Program, StopReason, TestCase, untrusted_text};
+
+use super::engines::WatchedEngines;
+use super::scanned::WatchedInputs;
+use crate::content::inputs::{ScannedFile, WatchedFile};
+use crate::execution::executor::LeaseResult;
+use crate::kit::unix_nanos;
+use crate::run::aggregator::AggregatorMsg;
+use crate::run::scheduler::Stop;
+
+/// The maximum number of inputs that get a notice: another branch changes thousands.
+const MOST_NAMED: usize = 20;
+/// The pause between two looks at the engines.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The number of inputs that are looked at after each pause, in turn: some milliseconds of work.
+const INPUTS_PER_LOOK: usize = 4096;
+/// For [`WatchedFile::has_changed`], if only the present content matters.
+const NOW: i64 = i64::MAX;
+
+/// Which engines a run watches, and what it does if one changes.
+#[derive(Clone, Debug, Default)]
+pub struct WatchOptions {
+    /// The programs that run tests: absolute paths.
+    pub engines: Vec<PathBuf>,
+    /// The directories of LD_LIBRARY_PATH.
+    pub library_path: Vec<PathBuf>,
+    /// The file that keeps the digests of engines between runs.
+    pub cache: Option<PathBuf>,
+    /// Whether the run goes on with a changed engine.
+    pub allow: bool,
+}
+
+/// Watches the files of one run. Its methods wait for the disk.
+pub struct InputWatch {
+    root: PathBuf,
+    builtin: PathBuf,
+    allow: bool,
+    cases: Arc<dyn Cases>,
+    engines: WatchedEngines,
+    inputs: OnceLock<WatchedInputs>,
+    /// The files of engines that changed before the scan, so that peers have the new ones.
+    sent_changed: OnceLock<Vec<PathBuf>>,
+    /// The number of inputs that have changed.
+    changes: AtomicUsize,
+    aggregator: Recipient<AggregatorMsg>,
+    scheduler: Recipient<Stop>,
+}
+
+impl InputWatch {
+    /// Watches the engines from now on. `builtin` is the program of the built-in shell. Nobody waits for the thread
+    /// that this starts, which ends after the watch is dropped.
+    pub(in crate::run) fn start(
+        WatchOptions { engines, library_path, cache, allow }: WatchOptions,
+        root: PathBuf,
+        builtin: PathBuf,
+        cases: Arc<dyn Cases>,
+        aggregator: Recipient<AggregatorMsg>,
+        scheduler: Recipient<Stop>,
+    ) -> io::Result<Arc<Self>> {
+        let engines = WatchedEngines::from_now(engines, &builtin);
+        let (inputs, sent_changed, changes) = Default::default();
+        let watch = Arc::new(Self {
+            root,
+            builtin,
+            allow,
+            cases,
+            engines,
+            inputs,
+            sent_changed,
+            changes,
+            aggregator,
+            scheduler,
+        });
+        let weak = Arc::downgrade(&watch);
+        std::thread::Builder::new().name("watch".into()).spawn(move || {
+            if let Some(watch) = weak.upgrade() {
+                watch.engines.read(&library_path, cache.as_deref());
+            }
+            for turn in 0.. {
+                std::thread::park_timeout(PAUSE);
+                let Some(watch) = weak.upgrade() else { return };
+                watch.look(turn);
+            }
+        })?;
+        Ok(watch)
+    }
+
+    /// Watches the files of the scan from now on.
+    pub(in crate::run) fn scanned(&self, mut files: Vec<ScannedFile>) {
+        let mut engines = HashMap::new();
+        for file in self.engines.files(None) {
+            engines.insert(file.path().to_owned(), file);
+            engines.extend(file.path().canonicalize().map(|real| (real, file)));
+        }
+        let mut sent_changed = Vec::new();
+        files.retain(|scanned| {
+            let Some(file) = engines.get(&scanned.path) else { return true };
+            if self.engine_has_changed(file, NOW) && file.original() != Some(scanned.digest) {
+                sent_changed.push(file.path().to_owned());
+            }
+            false
+        });
+        self.sent_changed.get_or_init(|| sent_changed);
+        self.inputs.get_or_init(|| WatchedInputs::new(&self.root, files));
+    }
+
+    /// Marks the result of a test that has just ended on this machine. If its engine has changed and that ends the run,
+    /// the test gets no verdict: it may have run half a file.
+    pub(in crate::run) fn review(&self, test: CaseId, result: &mut LeaseResult) {
+        let took = match result {
+            LeaseResult::Judged(judged) => judged.run.output.duration,
+            LeaseResult::Failed(_) => Duration::ZERO,
+            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => return,
+        };
+        let since = unix_nanos().saturating_sub(took.as_nanos().try_into().unwrap_or(i64::MAX));
+        let case = result.case();
+        let mut changed: Vec<_> =
+            self.engine_of(case).filter(|file| self.engine_has_changed(file, since)).collect();
+        if !changed.is_empty() && !self.allow {
+            *result = LeaseResult::Withdrawn;
+            return;
+        }
+        if let Some(inputs) = self.inputs.get() {
+            let source = self.cases.source_file(test);
+            let named = case.into_iter().flat_map(named_files).map(Path::new).chain(source.as_deref());
+            changed.extend(inputs.used(named).into_iter().filter(|file| self.input_has_changed(file, since)));
+        }
+        let mut files: Vec<_> = changed.into_iter().map(|file| self.name(file)).collect();
+        files.sort();
+        result.set_changed(ChangedInputs { files, source: None });
+    }
+
+    /// Returns the changed files that a peer's result will rest on. `case` has just been made, unless that failed.
+    pub(in crate::run) fn on_peer(&self, test: CaseId, case: Option<&TestCase>) -> ChangedInputs {
+        let source = self.cases.source_file(test).and_then(|path| self.inputs.get()?.get(&path));
+        let source = source.filter(|file| self.input_has_changed(file, NOW)).map(|file| self.name(file));
+        if case.is_none() {
+            return ChangedInputs { files: source.into_iter().collect(), source: None };
+        }
+        let was_sent = |file: &&WatchedFile| {
+            self.sent_changed.get().into_iter().flatten().any(|path| path == file.path())
+        };
+        ChangedInputs {
+            files: self.engine_of(case).filter(was_sent).map(|file| self.name(file)).collect(),
+            source,
+        }
+    }
+
+    /// Finds the changes that no test on this machine comes across.
+    fn look(&self, turn: usize) {
+        for file in self.engines.files(None) {
+            self.engine_has_changed(file, NOW);
+        }
+        for file in self.inputs.get().into_iter().flat_map(|inputs| inputs.part(turn, INPUTS_PER_LOOK)) {
+            self.input_has_changed(file, NOW);
+        }
+    }
+
+    fn engine_of(&self, case: Option<&TestCase>) -> impl Iterator<Item = &WatchedFile> + use<'_> {
+        // With one engine, no test pays for finding its own.
+        let program = case.filter(|_| self.engines.are_several()).map(|case| match &case.program {
+            Program::Shell(shell) => shell.resolve(&self.root).into(),
+            Program::Builtin => self.builtin.clone(),
+        });
+        self.engines.files(program.as_deref())
+    }
+
+    fn engine_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
+        file.has_changed(since, |what| {
+            self.notice(format!("{} {what} during the run", self.name(file)));
+            if !self.allow {
+                // This reaches the scheduler before any result that is withheld.
+                self.scheduler.do_send(Stop { reason: Some(StopReason::EngineChanged), kill: false });
+            }
+        })
+    }
+
+    fn input_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
+        file.has_changed(since, |what| match self.changes.fetch_add(1, Ordering::Relaxed) {
+            ..MOST_NAMED => {
+                self.notice(format!("{} {what} during the run; peers run what was scanned", self.name(file)));
+            }
+            MOST_NAMED => self.notice("more inputs have changed; only the verdicts name them".into()),
+            _ => {}
+        })
+    }
+
+    fn notice(&self, text: String) {
+        self.aggregator.do_send(AggregatorMsg::notice(text));
+    }
+
+    fn name(&self, file: &WatchedFile) -> String {
+        let mut roots = [&self.root].into_iter().chain(self.inputs.get().map(|inputs| &inputs.root));
+        let path = roots.find_map(|root| file.path().strip_prefix(root).ok()).unwrap_or(file.path());
+        untrusted_text(path.as_os_str().as_encoded_bytes(), LONG)
+    }
+}

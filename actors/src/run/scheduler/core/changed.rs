@@ -1,0 +1,47 @@
+//! Tests that failed on this machine with changed inputs. Peers have the scanned content, so one of them runs the test
+//! once more, and its result takes the place of the failure. The test is not flaky: the two ran different things.
+//!
+//! Such a test waits among the [reruns](super::rerun), so the failure counts after all if no peer gives a result.
+
+use flotilla_messages::Place;
+
+use super::Core;
+use crate::run::aggregator::Attempt;
+use crate::run::scheduler::effect::Effect;
+use crate::run::scheduler::table::Index;
+
+/// With this many waiting reruns, peers do not keep up, and each lease would search a long queue.
+const MOST_WAITING: usize = 1000;
+
+impl Core {
+    /// Whether a peer should repeat this attempt with the scanned content.
+    pub(super) fn needs_scanned(&self, index: Index, attempt: &Attempt) -> bool {
+        let failed_here =
+            attempt.ran_with_changes() && !attempt.as_expected() && attempt.place == Place::Local;
+        failed_here
+            && attempt.ending.case().is_some()
+            && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
+            && self.reruns.waiting() < MOST_WAITING
+            && self.peer_may_run(index)
+    }
+
+    /// Whether this rerun says nothing about the failure before it, because files have changed.
+    pub(super) fn ran_something_else(&self, index: Index, attempt: &Attempt) -> bool {
+        let is_other = |last: &Attempt| self.reruns.wants_scanned(index) || !last.ran_with_changes();
+        attempt.ran_with_changes() && self.reruns.last_attempt(index).is_some_and(is_other)
+    }
+
+    /// Lets the failures count that no peer is left to repeat.
+    pub(super) fn give_up_scanned(&mut self, effects: &mut Vec<Effect>) {
+        let hopeless: Vec<Index> =
+            self.reruns.waiting_for_scanned().filter(|&index| !self.peer_may_run(index)).collect();
+        for index in hopeless {
+            self.end_reruns_of(index, effects);
+        }
+    }
+
+    fn peer_may_run(&self, index: Index) -> bool {
+        !self.strikes.is_suspect(index)
+            && self.executors.iter().any(|(_, executor)| !executor.is_local() && executor.credit > 0)
+    }
+}

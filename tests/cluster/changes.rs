@@ -1,0 +1,208 @@
+//! Engines and inputs that change under a run.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::Command;
+use std::rc::Rc;
+
+use flotilla_actors::run::RunOptions;
+use flotilla_actors::run::scheduler::ConfirmFailures;
+use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Why};
+use serde_json::json;
+
+use crate::run::{Ran, cluster, open, options, peers};
+use crate::support::{self, Fixture};
+
+/// Replaces the engine by one that fails every test.
+const REBUILD: &str = "printf '#!/bin/sh\\nexit 1\\n' >new; chmod +x new; mv new out/d8";
+
+/// Creates a tree whose second test of three runs this script.
+fn second_runs(script: &str) -> Fixture {
+    let fixture = Fixture::with(&[("a", "exit 0"), ("b", script), ("c", "exit 0")]);
+    fixture.file("out/snapshot_blob.bin", "snapshot");
+    fixture.file("out/libv8.so.1", "library");
+    fixture
+}
+
+fn in_order(fixture: &Fixture, more: &[&str]) -> support::Ran {
+    fixture.run(&[&["mjsunit", "--variants=default", "-j1", "--no-sorting"], more].concat())
+}
+
+#[test]
+fn a_changed_engine_ends_a_run_without_peers_and_gives_no_verdict() {
+    for (script, notice) in [
+        (REBUILD, "out/d8 has changed"),
+        ("rm out/d8", "out/d8 was deleted"),
+        ("echo >>out/snapshot_blob.bin", "out/snapshot_blob.bin has changed"),
+        ("printf LIBRARY >new; mv new out/libv8.so.1", "out/libv8.so.1 has changed"),
+    ] {
+        let ran = in_order(&second_runs(script), &[]);
+        let all = ran.all();
+        assert_eq!((ran.code(), all.matches(notice).count()), (Some(5), 1), "{all}");
+        assert!(
+            all.contains("1 test: 1 passed, ") && all.contains("not run (the engine has changed)"),
+            "{all}"
+        );
+    }
+}
+
+#[test]
+fn an_engine_with_the_same_content_and_tests_that_write_into_the_tree_are_no_change() {
+    let script = "cp out/d8 new; mv new out/d8; touch out/*; echo >out/new.bin; echo >test/mjsunit/log";
+    let ran = in_order(&second_runs(script), &[]);
+    assert!(ran.code() == Some(0) && !ran.all().contains("changed"), "{}", ran.all());
+}
+
+#[test]
+fn every_report_marks_the_verdicts_of_a_changed_engine_that_is_allowed() {
+    let fixture = second_runs(REBUILD);
+    let [json, junit] = ["r.json", "r.xml"].map(|name| fixture.path(name).display().to_string());
+    let ran = in_order(
+        &fixture,
+        &["--changing-inputs=allow", "-pverbose", "--json-test-results", &json, "--junitout", &junit],
+    );
+    let (all, note) = (ran.all(), "ran with a changed out/d8");
+    assert_eq!((ran.code(), all.matches("out/d8 has changed").count()), (Some(1), 1), "{all}");
+    for before in ["mjsunit/b default: pass; ", "  mjsunit/b (default): PASS: ", "exit code 1\nIt "] {
+        assert!(all.contains(&format!("{before}{note}")), "{before:?}: {all}");
+    }
+    let results = support::json(json.as_ref());
+    assert_eq!(results["changed_inputs"], json!({note: {"default": {"mjsunit": ["b", "c"]}}}));
+    assert_eq!(results["results"][0]["changed_inputs"], note);
+    let property = format!("name=\"changed_inputs\" value=\"{note}\"");
+    assert_eq!(fs::read_to_string(junit).unwrap().matches(&property).count(), 2);
+}
+
+#[test]
+fn a_changed_engine_rewrites_no_expected_file() {
+    for policy in ["--changing-inputs=stop", "--changing-inputs=allow"] {
+        let fixture = Fixture::new();
+        fixture.file("test/message/message.status", "[]");
+        fixture.file("test/message/a.js", format!("echo new; {REBUILD}"));
+        fixture.file("test/message/a.out", "old\n");
+        let ran = fixture.run(&["message", "--variants=default", "--regenerate-expected-files", policy]);
+        assert!(ran.all().contains("out/d8 has changed"), "{}", ran.all());
+        assert_eq!(fs::read_to_string(fixture.path("test/message/a.out")).unwrap(), "old\n");
+    }
+}
+
+/// Regression: a pass of the old engine was recorded for the new one, whose failure then seemed to have no cause.
+#[test]
+fn a_rebuild_during_a_run_makes_no_test_flaky_in_the_history() {
+    let fixture = second_runs(REBUILD);
+    assert_eq!([(); 2].map(|()| in_order(&fixture, &[]).code()), [Some(5), Some(1)]);
+    let lists = |what| {
+        let mut runner = Command::new(support::RUNNER);
+        runner.args(["history", what, "--no-config", "--root"]).arg(fixture.root());
+        support::Ran(runner.output().unwrap()).stdout().contains("mjsunit/a")
+    };
+    assert_eq!((lists("changed"), lists("flaky")), (true, false));
+}
+
+/// Runs tests here and on a peer. Each loads a helper, which has the first text when it is scanned and the second one
+/// from the event `when`. Tests on this machine wait for that.
+async fn with_changed_helper(
+    tests: usize,
+    [scanned, changed]: [&'static str; 2],
+    when: fn(&EventKind) -> bool,
+) -> Ran {
+    let fixture = Rc::new(Fixture::new());
+    fixture.file("test/mjsunit/outer.sh", ". test/mjsunit/helper.sh");
+    fixture.file("test/mjsunit/helper.sh", scanned);
+    for number in 0..tests {
+        fixture
+            .test(&format!("t{number}"), "while [ -e .hold ]; do sleep 0.02; done; . test/mjsunit/outer.sh");
+    }
+    // Hidden files are not sent.
+    fixture.file(".hold", "");
+    let (tree, cluster) = (open(&fixture, 60), cluster(2).await);
+    let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
+    let options = RunOptions { confirm_failures: ConfirmFailures::All, explain: true, ..options };
+    let files = Rc::clone(&fixture);
+    let ran = Ran::watched(options, &tree, move |event, _| {
+        if when(event) && files.path(".hold").exists() {
+            files.file("test/mjsunit/helper.sh", changed);
+            fs::remove_file(files.path(".hold")).unwrap();
+        }
+    })
+    .await;
+    cluster.end().await;
+    let named =
+        ran.notices().into_iter().filter(|notice| notice.starts_with("test/mjsunit/helper.sh has changed"));
+    assert_eq!((named.count(), ran.reports().count()), (1, tests), "{:?}", ran.notices());
+    ran
+}
+
+#[actix_rt::test]
+async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() {
+    let joined =
+        |event: &EventKind| matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }));
+    let ran = with_changed_helper(1, ["exit 0", "exit 1"], joined).await;
+    assert_eq!((ran.summary().counts.passed(), ran.summary().exit_code()), (1, 0));
+    assert!(ran.events().any(|event| matches!(event, EventKind::Rerun(report) if report.changed.files == ["test/mjsunit/helper.sh"])));
+}
+
+#[actix_rt::test]
+async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong() {
+    let confirms = |event: &EventKind| matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. }));
+    let ran = with_changed_helper(6, ["exit 1", "exit 0"], confirms).await;
+    assert_eq!(ran.summary().exit_code(), 1);
+    for report in ran.reports() {
+        let here = report.place == Place::Local;
+        assert_eq!((report.as_expected, !report.changed.is_empty(), &report.differs_on), (here, here, &None));
+    }
+}
+
+/// Runs all tests on a peer, and calls `change` between the scan and the transfer.
+async fn changed_after_scan(fixture: Fixture, change: fn(&Fixture)) -> Ran {
+    let (tree, cluster) = (open(&fixture, 60), cluster(2).await);
+    // Otherwise, a test might be deleted before it is found.
+    flotilla_messages::Cases::entries(&*tree).for_each(drop);
+    let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1])));
+    let ran = Ran::watched(options, &tree, move |event, _| {
+        if matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Asked, .. })) {
+            change(&fixture);
+        }
+    })
+    .await;
+    cluster.end().await;
+    ran
+}
+
+#[actix_rt::test]
+async fn verdicts_of_peers_name_sources_that_were_edited_replaced_or_deleted() {
+    let fixture = Fixture::with(&[("edited", "exit 0"), ("gone", "exit 0"), ("touched", "exit 0")]);
+    symlink("touched.js", fixture.path("test/mjsunit/link.js")).unwrap();
+    let ran = changed_after_scan(fixture, |fixture| {
+        for name in ["gone", "link"] {
+            fs::remove_file(fixture.path(&format!("test/mjsunit/{name}.js"))).unwrap();
+        }
+        fixture.test("edited", "exit 1");
+        fixture.test("link", "exit 1");
+        fixture.file("new", "exit 0\n");
+        fs::rename(fixture.path("new"), fixture.path("test/mjsunit/touched.js")).unwrap();
+    })
+    .await;
+    for report in ran.reports() {
+        let (name, note) = (&report.name.name, report.changed_note().unwrap_or_default());
+        assert_eq!(note.contains(&format!("test/mjsunit/{name}.js")), name != "touched", "{name}: {note}");
+        assert!(report.as_expected || note == "ran with a changed test/mjsunit/gone.js", "{name}: {note}");
+    }
+    let named = ran.notices().into_iter().filter(|notice| notice.contains("during the run"));
+    assert_eq!((named.count(), ran.reports().count()), (3, 4), "{:?}", ran.notices());
+}
+
+#[actix_rt::test]
+async fn a_peer_never_gets_other_content_than_was_scanned() {
+    let fixture = Fixture::with(&[("a", "exit 0")]);
+    // Too large to be kept in memory.
+    fixture.file("test/mjsunit/data", vec![1; 100_000]);
+    let ran =
+        changed_after_scan(fixture, |fixture| fixture.file("test/mjsunit/data", vec![2; 100_000])).await;
+    assert_eq!(ran.reports().count(), 0);
+    assert!(
+        ran.notices().iter().any(|notice| notice.contains("data: it has changed")),
+        "{:?}",
+        ran.notices()
+    );
+}
