@@ -7,7 +7,7 @@
 //! | `death_watch` | [`DeathWatch`]: detects the death of an actor |
 //! | `open_files` | raises the limit of open files |
 //! | `owner` | whether a file belongs to another user |
-//! | `disk` | [`DiskSpace`]: the free space of a disk |
+//! | `disk` | [`DiskSpace`]: the free space of a disk; private directories |
 //! | `endpoint` | [`Endpoint`]: a TCP address or a unix socket |
 //! | `rate_limit` | limits how often something may happen |
 //! | `runtime` | whether the runtime of an arbiter still exists |
@@ -32,6 +32,7 @@ pub use clock::unix_seconds;
 pub(crate) use clock::{reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
 pub use disk::DiskSpace;
+pub(crate) use disk::make_directory;
 pub use endpoint::Endpoint;
 pub use open_files::allow_descriptors;
 pub use owner::other_owner;
