@@ -217,7 +217,7 @@ pub struct Core {
     /// Whether the user was told that some peers are not needed.
     reserve_told: bool,
     /// As last reported by [`Effect::Candidates`].
-    candidates: usize,
+    candidates: Candidates,
     none_left: bool,
     over: bool,
 }
@@ -236,7 +236,7 @@ impl Core {
             distrusted: BTreeSet::new(),
             reasons: Vec::new(),
             reserve_told: false,
-            candidates: 0,
+            candidates: Candidates::default(),
             none_left: false,
             over: false,
         }
@@ -501,8 +501,9 @@ impl Core {
         }
         let is_out = |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
         let peers = self.peers.iter().filter(|peer| !is_out(peer)).count();
-        if peers > 0 && std::mem::replace(&mut self.candidates, peers) != peers {
-            effects.push(Effect::Candidates(Candidates { peers, wait: self.wait }));
+        let candidates = Candidates { peers, reserve: self.has_reserve(), wait: self.wait };
+        if peers > 0 && std::mem::replace(&mut self.candidates, candidates) != candidates {
+            effects.push(Effect::Candidates(candidates));
         }
         if peers == 0 && !std::mem::replace(&mut self.none_left, true) {
             let reasons = match self.reasons.as_slice() {

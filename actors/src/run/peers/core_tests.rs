@@ -32,7 +32,9 @@ impl World {
         assert_eq!(effects[..2], [Effect::Dial { peer: 0, target: bob }, asked]);
         assert_eq!(
             effects[2..],
-            *alone.then_some(Effect::Candidates(Candidates { peers: 1, wait: WAIT })).as_slice()
+            *alone
+                .then_some(Effect::Candidates(Candidates { peers: 1, reserve: false, wait: WAIT }))
+                .as_slice()
         );
         world
     }

@@ -10,6 +10,8 @@ use actix::Message;
 pub struct Candidates {
     /// Their number, including those that have joined. So it is still right when the scheduler learns of a loss.
     pub peers: usize,
+    /// Whether some of them have not been dialled yet.
+    pub reserve: bool,
     /// How long one that is away is waited for (`--infra-wait`).
     pub wait: Duration,
 }
@@ -23,9 +25,9 @@ pub(super) struct Absences {
 }
 
 impl Absences {
-    /// Takes the current candidates. A new one is absent until it joins.
+    /// Takes the current candidates. One that is new, or has left the reserve, is absent until it joins.
     pub(super) fn set(&mut self, now: Instant, candidates: Candidates) {
-        if candidates.peers > self.candidates.peers {
+        if candidates.peers > self.candidates.peers || self.candidates.reserve {
             self.begin(now);
         }
         self.candidates = candidates;
@@ -38,7 +40,9 @@ impl Absences {
 
     /// Whether a peer besides the `present` ones may still come.
     pub(super) fn is_any_awaited(&self, now: Instant, present: usize) -> bool {
-        let Candidates { peers, wait } = self.candidates;
-        present < peers && self.since.is_some_and(|since| now.saturating_duration_since(since) < wait)
+        let Candidates { peers, reserve, wait } = self.candidates;
+        reserve
+            || (present < peers
+                && self.since.is_some_and(|since| now.saturating_duration_since(since) < wait))
     }
 }

@@ -16,6 +16,7 @@ impl Core {
 
     pub(super) fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
         self.dial_reserve(peers, effects);
+        self.look_whether_any_is_left(effects);
         if peers == 0 && self.has_reserve() && !std::mem::replace(&mut self.reserve_told, true) {
             let (left, all) = (self.in_state(PeerState::Reserve).count(), self.peers.len());
             let text =

@@ -155,7 +155,8 @@ fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
 /// Regression: the test was given up at once, although the peer that can run it was only restarting.
 #[test]
 fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
-    let candidates = |peers| Input::Candidates(Candidates { peers, wait: Duration::from_secs(60) });
+    let candidates =
+        |peers| Input::Candidates(Candidates { peers, reserve: false, wait: Duration::from_secs(60) });
     let waiting = || {
         let mut room = Room::new(&[1]);
         room.handle(candidates(2));
@@ -175,6 +176,23 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
     given_up.handle(candidates(1));
     let ends = [back, late, given_up].map(|room| (room.core.over, errors(&room.effects).len()));
     assert_eq!(ends, [(true, 0), (true, 1), (true, 1)]);
+}
+
+/// Regression: in a run older than `--infra-wait`, the test was given up before the reserve was dialled.
+#[test]
+fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
+    let candidates =
+        |reserve| Input::Candidates(Candidates { peers: 2, reserve, wait: Duration::from_secs(60) });
+    let mut room = Room::new(&[1]);
+    room.handle(candidates(true));
+    room.wait(100);
+    let bob = room.join("bob", 1);
+    room.handle(unable(bob, 1));
+    room.handle(candidates(false));
+    room.wait(59);
+    assert!(!room.core.over);
+    room.wait(1);
+    assert_eq!(errors(&room.effects).len(), 1);
 }
 
 /// Regression: a flaky test failed, because another test had killed the job of its rerun twice.
