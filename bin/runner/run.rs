@@ -11,7 +11,7 @@ use flotilla_actors::execution::process::OutputViewer;
 use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
 use flotilla_actors::run::{WatchOptions, drive};
 use flotilla_actors::{Reporter, RunError, RunOptions, StopSource};
-use flotilla_messages::{Cases, RunHeader};
+use flotilla_messages::{Cases, Program, RunHeader};
 use flotilla_suites::{Framework, Products, Shard, has_suite};
 
 use crate::helper_process;
@@ -224,8 +224,14 @@ fn options(
 /// The engines that must not change under the run.
 fn watch(run: &Run<'_>) -> WatchOptions {
     let descriptions = run.tree.descriptions();
+    let engines = descriptions.iter().flat_map(|one| programs(&one.engine, run.root)).flatten();
+    let may_be_built = |engine: &Path| {
+        let is_it =
+            |program: &Program| matches!(program, Program::Shell(path) if engine == path.resolve(run.root));
+        engine.starts_with(run.root) && run.tree.programs_with_setup().any(is_it)
+    };
     WatchOptions {
-        engines: descriptions.iter().flat_map(|one| programs(&one.engine, run.root)).flatten().collect(),
+        engines: engines.filter(|engine| !may_be_built(engine)).collect(),
         library_path: library_path(run.root),
         cache: cache_directory().filter(|_| !run.settings.no_history).map(|dir| dir.join("engines")),
         allow: run.settings.changing_inputs == Some(ChangingInputs::Allow),

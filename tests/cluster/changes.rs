@@ -20,6 +20,7 @@ const REBUILD: &str = "printf '#!/bin/sh\\nexit 1\\n' >new; chmod +x new; mv new
 fn second_runs(script: &str) -> Fixture {
     let fixture = Fixture::with(&[("a", "exit 0"), ("b", script), ("c", "exit 0")]);
     fixture.file("out/snapshot_blob.bin", "snapshot");
+    fixture.file("out/result.dat", "of an earlier run");
     fixture.file("out/libv8.so.1", "library");
     fixture
 }
@@ -48,9 +49,20 @@ fn a_changed_engine_ends_a_run_without_peers_and_gives_no_verdict() {
 
 #[test]
 fn an_engine_with_the_same_content_and_tests_that_write_into_the_tree_are_no_change() {
-    let script = "cp out/d8 new; mv new out/d8; touch out/*; echo >out/new.bin; echo >test/mjsunit/log";
+    let script = "cp out/d8 new; mv new out/d8; touch out/*; echo >out/result.dat; echo >test/mjsunit/log";
     let ran = in_order(&second_runs(script), &[]);
     assert!(ran.code() == Some(0) && !ran.all().contains("changed"), "{}", ran.all());
+}
+
+#[test]
+fn a_setup_command_may_build_the_program_of_its_suite() {
+    let fixture = Fixture::new();
+    let suite = "kind = 'files'\nfiles = '*.js'\ncommand = 'out/d8 {file}'\nsetup = 'sh build.sh'\n";
+    fixture.file("test/own/suite.toml", suite);
+    fixture.file("test/own/a.js", "exit 0");
+    fixture.file("build.sh", "echo >>out/d8");
+    let ran = fixture.run(&["own"]);
+    assert_eq!(ran.code(), Some(0), "{}", ran.all());
 }
 
 #[test]
@@ -151,6 +163,32 @@ async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong()
         let here = report.place == Place::Local;
         assert_eq!((report.as_expected, !report.changed.is_empty(), &report.differs_on), (here, here, &None));
     }
+}
+
+/// Regression: the log counted as a changed input, so the peer's failures were believed without a confirmation.
+#[actix_rt::test]
+async fn a_file_that_a_test_writes_is_not_its_input() {
+    let fixture = Fixture::new();
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        fixture.test(
+            name,
+            "while [ -e .hold ]; do sleep 0.02; done; echo $$ >test/mjsunit/log.txt; test -e .here",
+        );
+    }
+    for file in ["test/mjsunit/log.txt", ".hold", ".here"] {
+        fixture.file(file, "");
+    }
+    let (tree, cluster, hold) = (open(&fixture, 60), cluster(2).await, fixture.path(".hold"));
+    let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
+    let options = RunOptions { confirm_failures: ConfirmFailures::All, explain: true, ..options };
+    let ran = Ran::watched(options, &tree, move |event, _| {
+        if matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. })) {
+            let _ = fs::remove_file(&hold);
+        }
+    })
+    .await;
+    cluster.end().await;
+    assert_eq!((ran.summary().counts.passed(), ran.summary().exit_code()), (6, 0));
 }
 
 /// Runs all tests on a peer, and calls `change` between the scan and the transfer.

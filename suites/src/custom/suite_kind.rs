@@ -32,6 +32,10 @@ impl SuiteKind for Arc<CustomSuite> {
         &self.variants
     }
 
+    fn has_setup(&self) -> bool {
+        !self.setups.is_empty()
+    }
+
     fn programs(&self) -> Vec<&Program> {
         let common = self.program_of_test.is_none().then_some(&self.program);
         common.into_iter().chain(&self.engine).collect()

@@ -33,6 +33,11 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// Returns the programs that the tests run. The one that most tests run comes first.
     fn programs(&self) -> Vec<&Program>;
 
+    /// Returns whether any test has a setup command.
+    fn has_setup(&self) -> bool {
+        false
+    }
+
     /// Returns whether a test runs `program`, one of [`Self::programs`].
     fn runs(&self, test: TestKey, program: &Program) -> bool;
 

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::hash::Fnv;
-use flotilla_messages::{CaseId, Cases, Entry, SkippedTest, TestCase, TestName, Trial, Unrunnable};
+use flotilla_messages::{CaseId, Cases, Entry, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable};
 
 use crate::files::select::Unmatched;
 use crate::kind::{Bound, Labels, Missing};
@@ -126,6 +126,12 @@ impl Products {
     /// Returns a description of each tree and its selected tests, in order.
     pub fn descriptions(&self) -> Vec<Description> {
         self.trees().map(|tree| tree.description()).collect()
+    }
+
+    /// Returns the programs of suites that have a setup command, which may build them.
+    pub fn programs_with_setup(&self) -> impl Iterator<Item = &Program> {
+        let kinds = self.trees().flat_map(|tree| &tree.suites).map(|suite| &suite.kind);
+        kinds.filter(|kind| kind.has_setup()).flat_map(|kind| kind.programs())
     }
 
     /// Returns all selected tests including skipped ones, product after product. Each is listed once, however often it

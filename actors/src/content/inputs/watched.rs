@@ -106,6 +106,11 @@ impl WatchedFile {
         last.differs || last.restored.is_some_and(|restored| restored > since)
     }
 
+    /// Whether the file is gone, or was written after `since`, in nanoseconds since 1970.
+    pub fn was_written(&self, since: i64) -> bool {
+        fs::metadata(&self.path).map_or(true, |meta| Stat::of(&meta).ctime > since)
+    }
+
     /// Returns at most `most` bytes of what the file has now.
     ///
     /// # Errors

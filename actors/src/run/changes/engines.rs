@@ -24,7 +24,10 @@ impl WatchedEngines {
     pub(super) fn from_now(programs: Vec<PathBuf>, builtin: &Path) -> Self {
         let beside = watched(&programs, |program| match program == builtin {
             true => vec![program.clone()],
-            false => with_files_beside(program),
+            false => with_files_beside(program)
+                .into_iter()
+                .filter(|path| path == program || is_of_engine(path))
+                .collect(),
         });
         Self { programs, beside, elsewhere: OnceLock::new() }
     }
@@ -73,4 +76,13 @@ fn watched(programs: &[PathBuf], files_of: impl Fn(&PathBuf) -> Vec<PathBuf>) ->
         files_of(program).into_iter().for_each(|path| files.entry(path).or_default().push(number));
     }
     files.into_iter().filter_map(|(path, of)| Some((WatchedFile::from_now(path)?, of))).collect()
+}
+
+/// Whether a file beside a program is a library, or data that V8 loads. Other data may be the output of tests.
+fn is_of_engine(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    !(name.ends_with(".bin") || name.ends_with(".dat"))
+        || ["snapshot_blob", "natives_blob", "v8_context_snapshot", "icudt"]
+            .iter()
+            .any(|known| name.starts_with(known))
 }

@@ -28,6 +28,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const INPUTS_PER_LOOK: usize = 4096;
 /// For [`WatchedFile::has_changed`], if only the present content matters.
 const NOW: i64 = i64::MAX;
+/// A test's start is computed after it is judged, so it may have been this many nanoseconds earlier.
+const START_MARGIN: i64 = 1_000_000_000;
 
 /// Which engines a run watches, and what it does if one changes.
 #[derive(Clone, Debug, Default)]
@@ -134,8 +136,15 @@ impl InputWatch {
         }
         if let Some(inputs) = self.inputs.get() {
             let source = self.cases.source_file(test);
-            let named = case.into_iter().flat_map(named_files).map(Path::new).chain(source.as_deref());
-            changed.extend(inputs.used(named).into_iter().filter(|file| self.input_has_changed(file, since)));
+            let named = || case.into_iter().flat_map(named_files).map(Path::new).chain(source.as_deref());
+            // A test that writes its log would otherwise have its failure overturned by a peer.
+            let may_be_output = |file: &WatchedFile| {
+                !is_script(file.path())
+                    && named().filter_map(|place| inputs.get(place)).all(|named| named.path() != file.path())
+                    && file.was_written(since.saturating_sub(START_MARGIN))
+            };
+            let used = inputs.used(named()).into_iter();
+            changed.extend(used.filter(|file| self.input_has_changed(file, since) && !may_be_output(file)));
         }
         let mut files: Vec<_> = changed.into_iter().map(|file| self.name(file)).collect();
         files.sort();
@@ -206,4 +215,10 @@ impl InputWatch {
         let path = roots.find_map(|root| file.path().strip_prefix(root).ok()).unwrap_or(file.path());
         untrusted_text(path.as_os_str().as_encoded_bytes(), LONG)
     }
+}
+
+fn is_script(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| {
+        ["js", "mjs", "cjs", "ts", "py", "sh"].iter().any(|known| extension == *known)
+    })
 }
