@@ -173,6 +173,10 @@ impl Scene<'_> {
         let slow = self
             .has(Fault::Slow)
             .then(|| Lossy::new(&self.fleet.bridge, &self.fleet.all(), 100, 1.0, self.seed));
+        if slow.is_some() {
+            // Laying the slow cables cuts the links for a moment, and a run without any executor does not start.
+            self.fleet.peers.iter().for_each(|peer| self.fleet.until_usable(peer));
+        }
         for peer in (0..4).filter(|peer| self.has(Fault::Damage(*peer))) {
             damage_store(self.peer(peer), self.seed);
         }
