@@ -245,7 +245,9 @@ fn rounds_end_with_the_time_for_all_of_them_and_with_an_interrupt() {
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     let ran = Ran(running.wait_with_output().unwrap());
     assert_eq!(ran.code(), Some(3), "{}", ran.all());
-    assert!(ran.stdout().trim_end().ends_with(": interrupted."), "{}", ran.all());
+    // While the next round lists its tests, a signal ends the program at once, with the summary of that round.
+    let says_so = |last: &str| last.ends_with(": interrupted.") || last.contains("were listed (interrupted)");
+    assert!(ran.stdout().lines().last().is_some_and(says_so), "{}", ran.all());
 }
 
 #[test]
