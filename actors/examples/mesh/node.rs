@@ -9,7 +9,7 @@ use flotilla_actors::daemon::{UdpSettings, registry, status};
 use flotilla_actors::net::discovery::OwnState;
 use flotilla_actors::net::membership::{self, Destination};
 use flotilla_actors::trust::{self, Decision, Policy, State, TrustOrder};
-use flotilla_messages::port::status::{MOST_ISSUERS, Serial, StatusMessage};
+use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::SignedStatement;
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_messages::{Fingerprint, Label, Presence};
@@ -201,20 +201,7 @@ impl Node {
             }
             Effect::Trust { key, .. } => self.decide(Decision::Trusted(key)),
             Effect::Distrust { key, .. } => self.decide(Decision::Distrusted(key)),
-            Effect::Close { key, reason } => order(TrustOrder::Close { key, reason }),
-            Effect::Push { to, statement } => {
-                order(TrustOrder::Tell { to, statement: statement.bytes().to_vec().into() })
-            }
-            Effect::Introduce(to) => {
-                let all: Vec<_> =
-                    self.trust.serials().map(|(issuer, serial)| Serial { issuer, serial }).collect();
-                order(TrustOrder::Introduce {
-                    to,
-                    serials: all.chunks(MOST_ISSUERS).map(<[_]>::to_vec).collect(),
-                })
-            }
-            Effect::Fetch { issuer, from } => order(TrustOrder::Ask { issuer, from }),
-            Effect::Store(_) | Effect::Spread(_) | Effect::TrustedBy(_) | Effect::Refused(_) => return None,
+            other => order(TrustOrder::of(&other, &self.trust)?),
         })
     }
 
