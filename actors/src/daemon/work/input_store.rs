@@ -368,7 +368,7 @@ impl InputStore {
         make_directory(&tmp).map_err(not_created(&tmp))?;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
-        // That of an attempt which found damaged blobs.
+        // An earlier layout that found damaged blobs has left its directory.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
             remove(&earlier);
         }

@@ -61,7 +61,7 @@ impl WatchedEngines {
         self.programs.len() > 1
     }
 
-    /// Returns the files of this program; those of all if it is none of the engines, since it may start any of them.
+    /// Returns this engine's files. Any other program may start any engine, so it gets the files of all engines.
     pub(super) fn files(&self, program: Option<&Path>) -> impl Iterator<Item = &WatchedFile> + use<'_> {
         let number = self.programs.iter().position(|known| Some(known.as_path()) == program);
         let all = self.beside.iter().chain(self.elsewhere.get().into_iter().flatten());

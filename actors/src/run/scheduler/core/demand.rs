@@ -40,7 +40,7 @@ impl Core {
         Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
     }
 
-    /// Returns how many more average peers it takes to have `wanted` slots in all.
+    /// Returns how many more peers of average size are needed to reach `wanted` slots.
     fn peers_for(&self, wanted: f64, slots: fn(&Executor) -> usize, assumed: f64) -> usize {
         let usable = || self.executors.iter().map(|(_, executor)| executor).filter(|one| one.is_usable());
         let peers = || usable().filter(|executor| !executor.is_local());
