@@ -1,6 +1,7 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use flotilla_messages::{Outcome, Verdict, history_key};
 use rusqlite::{Connection, OptionalExtension, Row, TransactionBehavior, params};
@@ -147,6 +148,20 @@ impl HistoryDb {
         };
         self.build = digest().map_err(|source| DatabaseError::of(&self.path, source))?;
         Ok(())
+    }
+
+    /// Moves what was written from the -wal file into the file itself, so that a copy of that has everything. Waits for
+    /// the disk, but not for other processes: the last of them does it.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be written.
+    pub fn checkpoint(self) -> Result<(), DatabaseError> {
+        if self.connection.total_changes() == 0 {
+            return Ok(());
+        }
+        let checkpoint = |()| self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+        let done = self.connection.busy_timeout(Duration::ZERO).and_then(checkpoint);
+        done.map_err(|source| DatabaseError::of(&self.path, source))
     }
 
     /// Renames a damaged history, unless another process has already replaced it. Returns the new path.

@@ -81,9 +81,7 @@ impl HistoryWriter {
         let of_thread = known.clone();
         // Before the first test can change anything.
         let thread = HistoryThread::new(path, configuration, root, engine);
-        let life = move || {
-            let _ = gives.send(thread.run(&of_thread, &taken));
-        };
+        let life = move || thread.run(&of_thread, &taken, &|kept| drop(gives.send(kept)));
         std::thread::Builder::new().name("history".into()).spawn(life)?;
         Ok(Self { known, jobs, kept, noted: Rc::default() })
     }
@@ -124,7 +122,9 @@ impl HistoryWriter {
         if !self.noted.get() {
             return self.kept.recv_timeout(NOTHING_NOTED).unwrap_or_default();
         }
-        self.kept.recv_timeout(most).unwrap_or_else(|error| {
+        // The results are saved before the checkpoint, after which the thread ends.
+        let kept = self.kept.recv_timeout(most).inspect(|_| drop(self.kept.recv_timeout(most)));
+        kept.unwrap_or_else(|error| {
             let why = match error {
                 RecvTimeoutError::Timeout => "writing the file takes too long",
                 RecvTimeoutError::Disconnected => "internal error: its thread has died",
@@ -261,7 +261,7 @@ impl HistoryThread {
         }
     }
 
-    fn run(mut self, known: &DurationEstimates, jobs: &Receiver<WriterRequest>) -> Kept {
+    fn run(mut self, known: &DurationEstimates, jobs: &Receiver<WriterRequest>, done: &dyn Fn(Kept)) {
         let means = self.read(known);
         known.set_own(Means::new(means));
         loop {
@@ -282,7 +282,10 @@ impl HistoryThread {
                 "{lost} results were not saved in the history: its file was locked for too long"
             ));
         }
-        self.kept
+        done(self.kept);
+        if let Some(Err(error)) = self.db.map(HistoryDb::checkpoint) {
+            log::info!("the history has no checkpoint: {error}");
+        }
     }
 
     /// Reads the durations of earlier runs. If that fails, the run continues as if there were none.
