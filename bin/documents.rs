@@ -37,6 +37,7 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
             vec![runner::history_command::HistoryCommand::OPTIONS],
             runner::history_command::HistoryCommand::command(),
         ),
+        ("runner runs", runner::runs::DECLARED.to_vec(), runner::runs::command()),
         ("runner diff", vec![runner::diff::Diff::OPTIONS], runner::diff::Diff::command()),
         (
             "peerd",
@@ -212,4 +213,25 @@ fn without_null(schema: &mut Value) {
 fn the_schemas_are_those_of_the_types_that_read_the_files() {
     agrees("conf/schemas/runner.schema.json", |_| schema::<runner::settings::Settings>("runner.toml"));
     agrees("conf/schemas/peerd.schema.json", |_| schema::<peerd::config::Settings>("peerd.toml"));
+}
+
+#[test]
+fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
+    let text = schema::<crate::record::form::line::EventLine>("A line of runner --events");
+    agrees("conf/schemas/events.schema.json", |_| text.clone());
+    let schema: Value = serde_json::from_str(&text).unwrap();
+    let row = |event: &Value| {
+        let form = schema.pointer(&event["$ref"].as_str().unwrap()[1..]).unwrap();
+        let fields = form["properties"].as_object().into_iter().flatten();
+        let fields: Vec<String> = fields.map(|(name, _)| format!("`{name}`")).collect();
+        let [name, meaning] =
+            [&event["properties"]["type"]["const"], &event["description"]].map(Value::as_str);
+        format!("| `{}` | {} | {} |\n", name.unwrap(), meaning.unwrap(), fields.join(" "))
+    };
+    let rows: String = schema["oneOf"].as_array().unwrap().iter().map(row).collect();
+    let (start, end) = ("<!-- events -->\n", "<!-- /events -->");
+    agrees("docs/events.md", |text| {
+        let (before, after) = (text.split_once(start).unwrap().0, text.split_once(end).unwrap().1);
+        format!("{before}{start}| `type` | meaning | fields |\n|---|---|---|\n{rows}{end}{after}")
+    });
 }

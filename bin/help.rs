@@ -27,6 +27,13 @@ fn help_of_runner_diff() {
 }
 
 #[test]
+fn help_of_runner_runs_and_of_replay() {
+    let runs = runner::runs::command();
+    let replay = runs.find_subcommand("replay").unwrap().clone();
+    assert_snapshot!([runs, replay].map(help).join("\n----------\n\n"));
+}
+
+#[test]
 fn help_of_peerd_and_its_commands() {
     let mut peerd = peerd::cli::PeerdCli::command();
     peerd.build();

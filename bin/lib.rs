@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`runner`] | the command people type |
 //! | [`peerd`] | the daemon, and the commands about it |
+//! | [`record`] | the event log of a run, and the records that keep it |
 //! | `report` | reports of a run, for people and for programs |
 //! | `shell` | the built-in shell, which both programs can start as a separate process |
 //! | [`mod@options`] | how an option is declared, and how file, environment and command line are merged |
@@ -33,6 +34,7 @@ mod helper_process;
 mod manual;
 pub mod peerd;
 mod printable;
+pub mod record;
 mod report;
 pub mod runner;
 mod shell;

@@ -42,6 +42,8 @@ mod extras;
 mod files;
 #[cfg(test)]
 mod recorded;
+#[cfg(test)]
+mod replay_tests;
 mod shared;
 #[cfg(test)]
 mod snapshots;
@@ -60,7 +62,7 @@ pub use files::completion::Completion;
 pub use files::expectations::Expectations;
 pub use files::file::ReportError;
 pub use files::flakiness::Flakiness;
-pub use files::json::Json;
+pub use files::json::{Json, JsonCounts};
 pub use files::junit::Junit;
 pub use files::keep::Keep;
 pub use files::regenerate::Regenerate;
@@ -71,6 +73,8 @@ pub use files::test_names::TestNames;
 pub use shared::compiled::FailedFiles;
 pub use shared::console::Console;
 pub use shared::context::{Context, ShownOutput};
+pub use shared::counts::line as summary_line;
+pub use shared::early_end::explained as why_stopped;
 pub use shared::reported::Reported;
 pub use styles::bar::Bar;
 pub use styles::compact::Compact;

@@ -17,17 +17,17 @@ use super::*;
 
 /// A writer whose text can be read afterwards.
 #[derive(Clone, Debug, Default)]
-struct Screen {
+pub struct Screen {
     text: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Screen {
-    fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let text = String::from_utf8(self.text.lock().unwrap().clone()).unwrap();
         text.replace('\x1b', "<ESC>").replace('\r', "<CR>")
     }
 
-    fn console(&self, color: bool) -> Console {
+    pub fn console(&self, color: bool) -> Console {
         Console::over(self.clone(), color)
     }
 }
@@ -70,7 +70,7 @@ fn log(path: &Path) -> ReportLog {
 }
 
 /// A source of cases that knows every test of the run.
-struct Known;
+pub struct Known;
 
 impl Cases for Known {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {

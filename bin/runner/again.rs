@@ -5,9 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{CaseId, Cases, Entry, SkippedTest, TestCase, TestName, Unrunnable, history_key};
+use flotilla_messages::{
+    CaseId, Cases, Entry, EventKind, SkippedTest, TestCase, TestName, Unrunnable, history_key,
+};
 
+use crate::record::RunReader;
 use crate::report::Console;
+use crate::runner::error::AppError;
 use crate::runner::history::LastRun;
 use crate::runner::test_id::Name;
 
@@ -61,6 +65,43 @@ pub fn only_last(cases: Arc<dyn Cases>, last: &LastRun, is_whole: bool) -> Optio
     let keys = last.keys();
     let runs = move |entry: &Entry| keys.contains(&entry.history_key);
     Some(Arc::new(SelectedCases { cases, runs: Box::new(runs) }))
+}
+
+/// Returns the tests that failed, were flaky or did not run in a recorded run.
+///
+/// # Errors
+/// The log cannot be read, the run still goes on, or it would wrongly seem to have left nothing to do.
+pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
+    let cases = reader.cases();
+    // Tests that ran several times have one identity.
+    let (mut failed, mut unrun, mut names_all) = (BTreeSet::new(), BTreeSet::new(), false);
+    for event in reader.by_ref() {
+        match event?.kind {
+            EventKind::Finished(report) | EventKind::Rerun(report)
+                if !report.as_expected || report.flaky() =>
+            {
+                failed.insert(report.id);
+            }
+            EventKind::RunFinished(end) => {
+                unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
+                names_all = end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
+            }
+            _ => {}
+        }
+    }
+    reader.check_ended()?;
+    let last =
+        LastRun { unrun: unrun.difference(&failed).cloned().collect(), failed: Vec::from_iter(failed) };
+    if !names_all {
+        if last.is_empty() {
+            return Err(AppError::UnknownRest(reader.name()));
+        }
+        notice!(
+            "runner: warning: {} ended early, and does not name all tests that did not run",
+            reader.name()
+        );
+    }
+    Ok(last)
 }
 
 /// Says what `--rerun-failed` runs; `None` if that is nothing.

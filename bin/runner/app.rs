@@ -4,10 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{Cases, Entry};
+use flotilla_messages::{Cases, Entry, RunHeader};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Description, FilterFacts, Listings, OpenError, Options, Products, TestFilter, Wanted};
 
+use crate::record::RecordStore;
 use crate::report::{Console, random_order};
 use crate::runner::again::{self, Deadline, Round, SelectedCases};
 use crate::runner::cli::{Cli, command_line};
@@ -20,6 +21,7 @@ use crate::runner::left_out::{self, LeftOut};
 use crate::runner::opening::{self, describe, open, options_of_run, root};
 use crate::runner::overview::Asked;
 use crate::runner::printed_names::PrintedNames;
+use crate::runner::recording::EventLogs;
 use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
@@ -44,6 +46,7 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     if cli.settings.no_sorting && cli.shuffle.is_some() {
         return Err(AppError::TwoOrders);
     }
+    let logs = EventLogs::new(cli.control.events.as_deref()).map_err(run::Error::from)?;
     let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     let mut settings = settings(&mut cli, &root)?;
     if left_out::are_for_any_suite(&cli.tests) {
@@ -80,10 +83,10 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     if let Some(path) = settings.write_expectations.as_ref().filter(|path| !may_be_plain_list(path)) {
         return Err(AppError::NoListName(path.clone()));
     }
-    let unstarted = Unstarted::new(&settings, &cli.control, &root);
+    let unstarted = Unstarted::new(&settings, &cli.control, &root, logs.clone());
     let interrupted = unstarted.clone();
     let signals = SignalWatch::start(move |reason| interrupted.interrupted(reason))?;
-    let run = Purpose::Run(signals.clone());
+    let run = Purpose::Run(signals.clone(), logs);
     let result = if cli.control.until_fail {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(1));
         let interrupted = || signals.exit_code();
@@ -99,7 +102,7 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     if let Err(error) = &result
         && error.leaves_old_reports()
     {
-        unstarted.failed(error.to_string());
+        unstarted.failed(error);
     }
     result
 }
@@ -108,8 +111,8 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
 enum Purpose {
     /// They are listed or printed.
     Look,
-    /// They run. Until they do, this ends the program at a signal.
-    Run(SignalWatch),
+    /// They run, with these logs. Until they do, the watch ends the program at a signal.
+    Run(SignalWatch, EventLogs),
     /// The only one runs in the debugger of these words. Signals end the program; SIGINT only until the debugger runs.
     Debug(Vec<String>, SignalWatch),
 }
@@ -215,19 +218,27 @@ struct Chosen {
 
 impl Chosen {
     fn read(cli: &Cli, settings: &Settings, root: &Path) -> Result<Self, AppError> {
-        if cli.choosing.filter.is_empty() && !cli.control.rerun_failed {
+        if cli.choosing.filter.is_empty() && cli.control.rerun_failed.is_none() {
             return Ok(Self::default());
         }
         let options = options_of_run(cli, settings, root)?;
         let choices = cli.builds.choose(settings, root)?;
-        if cli.control.rerun_failed {
+        if cli.control.rerun_failed.is_some() {
             // A misspelt suite has no failures.
             Wanted::check_suites(&options)?;
         }
         let last_run = || last_run(&describe(&choices, &options)?, root, settings);
         let tests = left_out::test_root(root, settings);
         let (filters, facts) = cli.choosing.filters(root, &tests, last_run)?;
-        let rerun = if cli.control.rerun_failed { Some(last_run()?) } else { None };
+        let rerun = match &cli.control.rerun_failed {
+            None => None,
+            Some(None) => Some(last_run()?),
+            Some(Some(run)) => {
+                let history =
+                    history::place(&describe(&choices, &options)?, root).ok_or(AppError::NoRecords)?;
+                Some(again::failed_in(RecordStore::beside(&history).open(run)?)?)
+            }
+        };
         Ok(Self { filters, facts, rerun })
     }
 }
@@ -243,7 +254,7 @@ fn once(
     purpose: &Purpose,
 ) -> Result<u8, AppError> {
     let first = round.number == 1;
-    if let Purpose::Run(signals) | Purpose::Debug(_, signals) = purpose {
+    if let Purpose::Run(signals, _) | Purpose::Debug(_, signals) = purpose {
         signals.arm();
     }
     let options = options_of_run(cli, settings, root)?;
@@ -268,7 +279,7 @@ fn once(
         left_out::before_run(&tree, &cli.tests);
     }
     // The history is read while the suites are listed.
-    let keeps_history = matches!(purpose, Purpose::Run(_)) && !settings.no_history;
+    let keeps_history = matches!(purpose, Purpose::Run(..)) && !settings.no_history;
     let history = keeps_history.then(|| History::open(&tree, root, settings)).flatten();
     tree.find_tests().map_err(|error| AppError::Unreadable(error.to_string()))?;
     let lacking = left_out::lacking_data(&tree, root, settings);
@@ -288,8 +299,8 @@ fn once(
         cases = again::only_last(cases, last, is_whole).ok_or(OpenError::NothingFailed)?;
     }
     check_runnable(cli, &tree)?;
-    let signals = match purpose {
-        Purpose::Run(signals) => signals.clone(),
+    let (signals, logs) = match purpose {
+        Purpose::Run(signals, logs) => (signals.clone(), logs),
         Purpose::Debug(debugger, signals) => {
             signals.leave_interrupts();
             return Ok(debugger::run(debugger, root, &*cases, tree.keeps_lang())?);
@@ -297,18 +308,8 @@ fn once(
         // Done above.
         Purpose::Look => return Ok(0),
     };
-    if first {
-        overview::warn_of_seeds(&tree);
-    } else if let Some(seed) = tree.shuffle() {
-        Console::monochrome().line(&random_order(seed));
-    }
-    let asked = Asked {
-        rules: cli.verbose || cli.report,
-        forecast: cli.report && first,
-        unused: cli.warn_unused && first,
-    };
     let code = run::run(Run {
-        header: overview::header(&tree, asked),
+        header: begin_round(cli, &tree, first),
         first,
         tree: &tree,
         cases,
@@ -323,6 +324,7 @@ fn once(
         total_timeout: round.deadline.left(),
         signals,
         history,
+        logs,
         shard: options.shard,
         framework: options.framework,
         left_out: Some(Box::new(LeftOut {
@@ -330,9 +332,25 @@ fn once(
             settings: settings.clone(),
             coverage_dir: options.coverage_dir,
         })),
+        is_lacking: left_out::exit_code(&tree, settings, 0) != 0,
         rerun: rerun::command(command_line()),
     })?;
     Ok(left_out::exit_code(&tree, settings, code))
+}
+
+/// Prints what comes before the tests of a round, and returns its header.
+fn begin_round(cli: &Cli, tree: &Products, first: bool) -> RunHeader {
+    if first {
+        overview::warn_of_seeds(tree);
+    } else if let Some(seed) = tree.shuffle() {
+        Console::monochrome().line(&random_order(seed));
+    }
+    let asked = Asked {
+        rules: cli.verbose || cli.report,
+        forecast: cli.report && first,
+        unused: cli.warn_unused && first,
+    };
+    overview::header(tree, asked)
 }
 
 /// Fails if the tests cannot run, or cannot give a report that was asked for.

@@ -1,11 +1,12 @@
 //! The command line: V8's option names, grouped by task.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
 use clap::Parser;
 
 use crate::manual;
+use crate::record::RunRef;
 use crate::runner::build_flags::BuildFlags;
 use crate::runner::builds::Builds;
 use crate::runner::choosing::Choosing;
@@ -27,6 +28,7 @@ TESTS can be
 Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
 
 Subcommands:
+  runs           List, replay, compare and exchange recorded runs
   history        Show durations, flaky tests and changed outcomes of earlier runs
   diff           Compare the results of two runs
   shell          Run scripts in the built-in shell
@@ -51,7 +53,7 @@ options! {
     #[command(
         name = "runner",
         version = manual::version(),
-        override_usage = "runner [OPTIONS] [TESTS]...\n       runner history|diff|shell|completions|man|help ...",
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner runs|history|diff|shell|completions|man|help ...",
         max_term_width = 110,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.
@@ -172,16 +174,27 @@ impl Cli {
     }
 }
 
-/// Returns this process's command line, with `--shuffle 5` as one word: clap cannot tell a seed from a suite.
+/// Returns this process's command line, with `--shuffle 5` and `--rerun-failed 12` as one word each: clap cannot tell a
+/// seed or a run from a suite.
 pub fn command_line() -> Vec<OsString> {
     let mut words: Vec<OsString> = Vec::new();
     for word in std::env::args_os() {
         match (words.last_mut(), word.to_str().and_then(|word| word.parse::<u32>().ok())) {
             (Some(option), Some(seed)) if option == "--shuffle" => option.push(format!("={seed}")),
+            (Some(option), _) if option == "--rerun-failed" && is_run(&word) => {
+                option.extend(["=".into(), word]);
+            }
             _ => words.push(word),
         }
     }
     words
+}
+
+/// Whether a word after `--rerun-failed` is taken for a run instead of one of TESTS.
+pub fn is_run(word: &OsStr) -> bool {
+    let RunRef::File(path) = word.to_owned().into() else { return true };
+    let is_option = word.as_encoded_bytes().starts_with(b"-");
+    !is_option && path.extension().is_some_and(|end| end == "zip" || end == "ndjson" || end == "zst")
 }
 
 #[cfg(test)]

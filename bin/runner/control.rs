@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
+use crate::record::RunRef;
+
 options! {
     /// The options that only the command line has, not the configuration file.
     #[derive(Clone, Debug, Default, Args)]
@@ -15,10 +17,17 @@ options! {
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Repeats and reruns")]
         pub until_fail: bool,
 
-        /// Run only the tests that failed, were flaky or did not run last time in this configuration.
-        [harmless]
-        #[arg(long, conflicts_with_all = ["cat", "no_history"], help_heading = "Repeats and reruns")]
-        pub rerun_failed: bool,
+        /// Run only the tests that failed, were flaky or did not run last time in this configuration, or in RUN (see
+        /// runner runs).
+        [path]
+        #[arg(long, value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = "Repeats and reruns")]
+        pub rerun_failed: Option<Option<RunRef>>,
+
+        /// Write the events of the run to this file as they happen, one JSON object per line; see docs/events.md.
+        /// With -, they go to standard output, and everything else to standard error.
+        [path]
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"], help_heading = "Reports")]
+        pub events: Option<PathBuf>,
 
         /// Append a line for each verdict to this file.
         [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]

@@ -2,6 +2,9 @@
 
 use std::ffi::OsString;
 
+/// The variables whose values are added to those that the tree sets for sanitizers.
+pub const SANITIZER_OPTIONS: [&str; 4] = ["ASAN_OPTIONS", "MSAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS"];
+
 /// The environment of every test: this process's, without the variables by which GoogleTest runs only a shard (V8 9.2
 /// `command.py`), as the runner itself divides the tests. Unless it is kept, LANG is English (V8 9.2 `base_runner.py`).
 pub fn of_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {

@@ -8,6 +8,7 @@ use flotilla_actors::history::DatabaseError;
 use flotilla_suites::{EngineError, OpenError, ProductsError};
 
 use crate::options::ConfigError;
+use crate::record::RecordError;
 use crate::runner::builds::BuildsError;
 use crate::runner::debugger::DebuggerError;
 use crate::runner::owners::ForeignTree;
@@ -85,6 +86,14 @@ pub enum AppError {
     },
     #[error("--rerun-failed and failed(last) need the history, and --no-history is set")]
     NoHistory,
+    #[error("runs are not recorded: found neither a build nor a cache directory")]
+    NoRecords,
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    #[error(
+        "no test failed in {0}, but it ended early, and its log does not name the tests that did not run"
+    )]
+    UnknownRest(String),
     #[error("{0}: the name of a test is empty; is a variable unset?")]
     EmptyName(&'static str),
     #[error("cannot read the history: {0}")]

@@ -15,6 +15,7 @@ use flotilla_messages::port::local::LONGEST_TEXT;
 use flotilla_messages::{Cases, RunEnd, history_key};
 use flotilla_suites::{Description, Products, Repeats};
 
+use crate::record::RecordStore;
 use crate::runner::settings::Settings;
 use crate::runner::test_id::Name;
 
@@ -30,6 +31,7 @@ pub struct History {
     writer: HistoryWriter,
     configuration: String,
     repeats: Repeats,
+    store: RecordStore,
 }
 
 impl History {
@@ -41,16 +43,23 @@ impl History {
             log::info!("no history is kept: found neither a build nor a cache directory");
             return None;
         };
-        log::info!("the history is {}, for {configuration}", path.display());
+        // Not its configuration: flags may have secrets.
+        log::info!("the history is {}", path.display());
         let engines: Vec<&str> = descriptions.iter().map(|one| one.engine.as_str()).collect();
         let engine = engine_files(&engines.join(", "), root);
+        let store = RecordStore::beside(&path);
         match HistoryWriter::start(path, configuration.clone(), root.to_owned(), engine) {
-            Ok(writer) => Some(Self { writer, configuration, repeats: products.repeats() }),
+            Ok(writer) => Some(Self { writer, configuration, repeats: products.repeats(), store }),
             Err(error) => {
                 notice!("runner: no history is kept: cannot start a thread: {error}");
                 None
             }
         }
+    }
+
+    /// The records beside the history.
+    pub fn store(&self) -> RecordStore {
+        self.store.clone()
     }
 
     /// The tests' durations in earlier runs.

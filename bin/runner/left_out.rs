@@ -10,6 +10,7 @@ use flotilla_actors::Reporter;
 use flotilla_messages::{Event, EventKind, SkippedTest, shell_words};
 use flotilla_suites::{Products, Unmatched};
 
+use crate::record::Omissions;
 use crate::report::Console;
 use crate::runner::data;
 use crate::runner::error::AppError;
@@ -137,14 +138,7 @@ fn report(tree: &Products, settings: &Settings, coverage_dir: Option<&Path>, cod
             );
         }
     }
-    let message = match tree.not_understood() {
-        0 => None,
-        1 => Some("1 part of this tree was not understood: see the warning.".to_owned()),
-        many => Some(format!("{many} parts of this tree were not understood: see the warnings.")),
-    };
-    if let Some(message) = message {
-        Console::monochrome().line(&message);
-    }
+    not_understood(tree.not_understood());
     for (reason, tests) in tree.withheld_by_host() {
         let tests = if tests == 1 { "1 test".to_owned() } else { format!("{tests} tests") };
         notice!("runner: skipped: {tests}: {reason}");
@@ -158,6 +152,25 @@ fn report(tree: &Products, settings: &Settings, coverage_dir: Option<&Path>, cod
             String::from_utf8_lossy(&option)
         );
     }
+}
+
+fn not_understood(parts: usize) {
+    let message = match parts {
+        0 => None,
+        1 => Some("1 part of this tree was not understood: see the warning.".to_owned()),
+        many => Some(format!("{many} parts of this tree were not understood: see the warnings.")),
+    };
+    if let Some(message) = message {
+        Console::monochrome().line(&message);
+    }
+}
+
+/// Prints what a recorded run left out.
+pub fn replay(omissions: &Omissions) {
+    if omissions.fail {
+        notice!("runner: the run failed for programs that were not built, or suites that are not supported");
+    }
+    not_understood(omissions.not_understood);
 }
 
 /// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean 'mjsunit/mark'?`

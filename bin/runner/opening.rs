@@ -154,7 +154,7 @@ pub fn options(root: &Path, settings: &Settings, tests: Vec<String>) -> Options 
 
 /// The sanitizers' options in the environment.
 fn sanitizer_options() -> BTreeMap<String, String> {
-    let variables = ["ASAN_OPTIONS", "MSAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS"];
+    let variables = environment::SANITIZER_OPTIONS;
     let value = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     variables.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
 }

@@ -1,5 +1,6 @@
 //! Creates the reporters of a run.
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,12 +13,16 @@ use flotilla_suites::{Products, Repeats as Repeating, proposed};
 use crate::report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending, Expectations,
     Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, Plain, Regenerate, Repeats,
-    ReportError, ReportFiles, Rerun, Schedule, Stream, SystemMemory, Times, Verbose, WithoutOutput,
+    ReportError, ReportFiles, Reported, Rerun, Schedule, ShownOutput, Stream, SystemMemory, Times, Verbose,
+    WithoutOutput,
 };
 use crate::runner::control::Control;
-use crate::runner::settings::{Progress, Settings};
+use crate::runner::settings::{Progress, Settings, ShowOutput};
 use crate::runner::special::Special;
 use crate::terminal::{can_redraw, has_keys};
+
+/// The number of failures that are shown in full on a terminal, unless --show-output is given.
+const MOST_ON_TERMINAL: usize = 30;
 
 /// Standard output, in colour if the settings and the terminal allow it.
 pub fn console(settings: &Settings) -> Console {
@@ -107,11 +112,16 @@ pub fn of_test262(
         return Ok(None);
     }
     let file = file.map(|path| files.file(path)).transpose()?;
-    // Without this file, all unknown features count as newer ones.
-    let features = std::fs::read_to_string(root.join("features.txt")).unwrap_or_default();
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
-    Ok(Some(Box::new(Conformance::new(console(settings), file, lookup, proposed(&features)))))
+    Ok(Some(Box::new(Conformance::new(console(settings), file, lookup, proposed_features(root)))))
+}
+
+/// The features that are only proposed, in the checkout of test262 at `root`.
+pub fn proposed_features(root: &Path) -> Vec<String> {
+    // Without this file, all unknown features count as newer ones.
+    let features = std::fs::read_to_string(root.join("features.txt")).unwrap_or_default();
+    proposed(&features)
 }
 
 /// Whether a bar shows the progress: on a terminal where it can be drawn, unless another style was chosen. With
@@ -136,16 +146,13 @@ pub fn keys(settings: &Settings, special: &Special, verbose: bool) -> TypedKeys 
 }
 
 /// The reporters that show the run during it.
-///
-/// # Errors
-/// [`ReportError`] if the directory of `--keep-compiled` cannot be created.
 pub fn of_console(
     settings: &Settings,
     special: &Special,
     verbose: bool,
     context: &Context,
     cases: Arc<dyn Cases>,
-) -> Result<Vec<Box<dyn Reporter>>, ReportError> {
+) -> Vec<Box<dyn Reporter>> {
     let console = || console(settings);
     let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
     if settings.explain {
@@ -167,14 +174,31 @@ pub fn of_console(
         Progress::Stream => Box::new(Stream::new(out, settings.show_output.map(|_| context()))),
     };
     reporters.push(if special.no_capture { Box::new(WithoutOutput(style)) } else { style });
-    if let Some(dir) = &context().kept {
-        reporters.push(Box::new(Keep::new(console(), context(), dir.clone())?));
-    }
     if settings.time {
         let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
         reporters.push(Box::new(Times::new(console(), context(), cutoff)));
     }
-    Ok(reporters)
+    reporters
+}
+
+/// The reporter of `--keep-compiled`.
+///
+/// # Errors
+/// [`ReportError`] if its directory cannot be created.
+pub fn of_kept(settings: &Settings, context: &Context) -> Result<Option<Box<dyn Reporter>>, ReportError> {
+    let Some(dir) = &context.kept else { return Ok(None) };
+    Ok(Some(Box::new(Keep::new(console(settings), context.clone(), dir.clone())?)))
+}
+
+/// Whose output is shown, and how many failures in full.
+pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported) {
+    let shown = settings.show_output.unwrap_or(ShowOutput::Failed);
+    let limited = settings.show_output.is_none() && io::stdout().is_terminal();
+    let most = if limited { MOST_ON_TERMINAL } else { usize::MAX };
+    (
+        ShownOutput { failed: shown.of_failed(), passed: shown.of_passed() },
+        Reported::new(repeats.is_several(), most),
+    )
 }
 
 /// The reporter for GitHub Actions, if the run is part of a job there.

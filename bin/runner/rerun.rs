@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, CommandFactory};
 use flotilla_messages::shell_words;
 
 use crate::report::Rerun;
-use crate::runner::cli::Cli;
+use crate::runner::cli::{Cli, is_run};
 use crate::runner::run::MAX_FAILURES;
 
 /// The headings of options that the command leaves out. The others choose the tree, the engine, and how tests run.
@@ -39,8 +39,8 @@ pub fn command(words: impl IntoIterator<Item = OsString>) -> Option<Rerun> {
     let tests: Vec<&OsStr> = matches.get_raw("tests").into_iter().flatten().collect();
     let is_exact = tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN;
     if is_exact {
-        let is_option = |test: &&OsStr| test.as_encoded_bytes().starts_with(b"-");
-        again.extend(tests.iter().any(is_option).then(|| "--".into()));
+        let is_ambiguous = |test: &&OsStr| test.as_encoded_bytes().starts_with(b"-") || is_run(test);
+        again.extend(tests.iter().any(is_ambiguous).then(|| "--".into()));
         again.extend(tests.into_iter().map(OsString::from));
     }
     let given = matches.get_one::<u64>(LIMIT).copied();
@@ -102,6 +102,7 @@ mod tests {
         let options: Vec<String> = cli
             .get_arguments()
             .filter(is_optional)
+            .filter(|arg| arg.get_id() != "rerun_failed")
             .filter_map(|arg| Some(format!("--{}", arg.get_long()?)))
             .collect();
         assert!(options.contains(&"--shuffle".to_owned()), "{options:?}");
@@ -112,6 +113,12 @@ mod tests {
                 assert_eq!(again.command, format!("runner {word} --rerun-failed s/a"));
             }
         }
+    }
+
+    #[test]
+    fn the_run_is_not_repeated_and_no_test_is_taken_for_one() {
+        let again = command(["runner", "--rerun-failed=3", "last"].map(OsString::from)).unwrap();
+        assert_eq!(again.command, "runner --rerun-failed -- last");
     }
 
     /// Regression: the command for 3000 failures ended after 100 of them.

@@ -1,7 +1,7 @@
 //! Runs the tests: connects the tree with the actors, the peers and the reporters.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,12 +15,14 @@ use flotilla_messages::{Cases, Program, RunHeader};
 use flotilla_suites::{Framework, Products, Shard, has_suite};
 
 use crate::helper_process;
-use crate::report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Reported, Rerun, ShownOutput};
+use crate::record::{Encoder, LogWriter, RunInfo};
+use crate::report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Rerun};
 use crate::runner::control::{ChangingInputs, Control, Flaky};
-use crate::runner::history::{History, cache_directory, programs};
+use crate::runner::history::{self, History, cache_directory, programs};
 use crate::runner::jobs::{TooFewDescriptors, jobs};
 use crate::runner::network::{Network, Request, library_path};
-use crate::runner::settings::{Confirm, Settings, ShowOutput};
+use crate::runner::recording::{self, EventLogs, TreeFacts};
+use crate::runner::settings::{Confirm, Settings};
 use crate::runner::signals::SignalWatch;
 use crate::runner::special::Special;
 use crate::runner::{reporters, sandbox};
@@ -29,8 +31,6 @@ use crate::runner::{reporters, sandbox};
 pub const MAX_FAILURES: u64 = 100;
 /// The default number of failed tests above which none is rerun, as in V8.
 const MAX_RERUN: u64 = 100;
-/// The number of failures that are shown in full on a terminal, unless --show-output is given.
-const MOST_ON_TERMINAL: usize = 30;
 /// The exit code if a report could not be written.
 pub const LOST_REPORT: u8 = 5;
 
@@ -99,12 +99,16 @@ pub struct Run<'a> {
     pub signals: SignalWatch,
     /// The history, unless none is kept.
     pub history: Option<History>,
+    /// Where the event log goes.
+    pub logs: &'a EventLogs,
     /// The shard that `cases` belongs to.
     pub shard: Option<Shard>,
     /// The runner of V8 whose behaviour is followed.
     pub framework: Framework,
     /// Prints what did not run, before the summary.
     pub left_out: Option<Box<dyn Reporter>>,
+    /// Whether the run fails because of that.
+    pub is_lacking: bool,
     /// How to run the failed tests again.
     pub rerun: Option<Rerun>,
 }
@@ -117,6 +121,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
     let program = std::env::current_exe().map_err(Error::Program)?;
     let context = context(&run, &program);
     let jobs = jobs(run.settings)?;
+    run.rerun = run.rerun.filter(|_| run.history.is_some());
     actix_rt::System::new().block_on(async {
         let Run { settings, tree, root, .. } = run;
         let writes_expected = run.special.regenerate_expected_files;
@@ -128,23 +133,55 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         let mut network = find_peers(&request, run.history.as_ref()).await?;
         let options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
         let mut files = if settings.sandbox { ReportFiles::guarding(root) } else { ReportFiles::default() };
-        let reporters = reporters(&mut run, &context, &mut files)?;
+        let mut reporters = reporters(&mut run, &context, &mut files)?;
+        let store = run.history.as_ref().filter(|_| !settings.no_record).map(History::store);
+        let mut recording = run.logs.start(store, &mut files, &|| encoder(&run, &context, jobs))?;
+        // After the reporters that write the files of failed tests, which the log names.
+        reporters.extend(recording.writer.as_ref().map(LogWriter::reporter));
+        let options = RunOptions { explain: options.explain || recording.writer.is_some(), ..options };
         // Without a reader, a run that writes nothing else is of no use to anybody.
         let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;
         let signals = run.signals;
         let stop =
             StopSource::Signals { with_reader: only_shows, caught: Box::new(move || signals.disarm()) };
         let result = drive(options, run.cases, reporters, stop).await;
+        if let (Err(error), Some(writer)) = (&result, &recording.writer) {
+            writer.break_off(error.to_string());
+        }
         let all_written = files.finish(reporters::interrupted()).await;
-        let kept = run.history.map(|history| (history.configuration().to_owned(), history.close().durations));
-        network.close(kept).await;
+        let kept = run.history.map(|history| (history.configuration().to_owned(), history.close()));
+        let is_history_sound = kept.as_ref().is_none_or(|(_, kept)| kept.notices.is_empty());
+        network.close(kept.map(|(configuration, kept)| (configuration, kept.durations))).await;
+        let all_logged = recording.finish().await;
+        // They share a directory and a disk: one message is enough.
+        if let Some(fault) = recording.record_fault.filter(|_| is_history_sound) {
+            notice!("runner: {fault}");
+        }
         if result.is_err() {
             // Actors that have not started yet would start while the system shuts down, and panic.
             actix_rt::task::yield_now().await;
         }
         let code = result?.exit_code();
-        Ok(if all_written { code } else { LOST_REPORT })
+        Ok(if all_written && all_logged { code } else { LOST_REPORT })
     })
+}
+
+/// The encoder of the run's event log.
+fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
+    let Run { tree, root, settings, .. } = *run;
+    let info = RunInfo {
+        configuration: history::configuration(&tree.descriptions(), settings),
+        jobs,
+        rerun: run.rerun.clone().map(Into::into),
+        proposed_features: tree.has_labels().then(|| reporters::proposed_features(root)),
+        ..context.recorded_in(recording::invocation(root))
+    };
+    let facts = TreeFacts {
+        tree: Arc::clone(tree),
+        failed_files: context.failed_files.clone(),
+        is_lacking: run.is_lacking,
+    };
+    Encoder { info, facts: Box::new(facts), secrets: recording::secrets(settings) }
 }
 
 /// Looks for peers, and exchanges durations with this machine's daemon.
@@ -247,14 +284,14 @@ fn reporters(
     let Run { tree, root, settings, control, special, conformance, .. } = *run;
     let cases = || Arc::clone(&run.cases);
     let mut reporters = reporters::of_header(settings, run.first);
-    reporters.extend(reporters::of_console(settings, special, run.verbose, context, cases())?);
+    reporters.extend(reporters::of_console(settings, special, run.verbose, context, cases()));
+    reporters.extend(reporters::of_kept(settings, context)?);
     reporters.extend(reporters::of_special_runs(settings, special, tree.repeats(), context, files));
     reporters.extend(reporters::of_test262(settings, tree, root, conformance, files)?);
     reporters.extend(run.left_out.take());
     reporters.extend(reporters::of_github(settings, control, context, files));
     // Nothing is printed after the summary but errors of files.
-    let rerun = run.rerun.take().filter(|_| run.history.is_some());
-    reporters.push(reporters::of_ending(settings, tree.repeats(), cases(), rerun));
+    reporters.push(reporters::of_ending(settings, tree.repeats(), cases(), run.rerun.clone()));
     reporters.extend(reporters::of_files(settings, control, context, &run.cases, files)?);
     reporters.extend(reporters::of_expectations(settings, root, tree, files)?);
     reporters.extend(reporters::of_logs(settings, control, tree.writes_logs(), files)?);
@@ -268,16 +305,14 @@ fn reporters(
 /// The data that reporters need to show failures.
 fn context(run: &Run<'_>, program: &Path) -> Context {
     let Run { tree, root, settings, .. } = run;
-    let shown = settings.show_output.unwrap_or(ShowOutput::Failed);
-    let limited = settings.show_output.is_none() && io::stdout().is_terminal();
+    let (shows, reported) = reporters::shown(settings, tree.repeats());
     // Its short form is for people: `shell` may be the name of a suite.
     let shell = if has_suite(&root.join("test"), "shell") { "--subcommand=shell" } else { "shell" };
-    let most = if limited { MOST_ON_TERMINAL } else { usize::MAX };
     Context {
         root: (*root).to_owned(),
         builtin: vec![program.into(), shell.into()],
-        shows: ShownOutput { failed: shown.of_failed(), passed: shown.of_passed() },
-        reported: Reported::new(tree.repeats().is_several(), most),
+        shows,
+        reported,
         kept: run.kept.clone(),
         failed_files: FailedFiles::below(cache_directory().map(|dir| dir.join("failed"))),
         again: again(program, root, settings),

@@ -150,9 +150,13 @@ options! {
         [harmless] #[arg(long, value_name = "fail|pass", help_heading = "Repeats and reruns")]
         pub flaky: Option<Flaky>,
 
-        /// Neither use nor record the history of runs.
+        /// Neither use nor record the history of runs. Implies --no-record.
         [harmless] #[arg(long, help_heading = "Execution")]
         pub no_history: bool,
+
+        /// Do not record this run for runner runs.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub no_record: bool,
 
         /// Run tests without their suite's harness files where possible.
         [harmless] #[arg(long, alias = "noharness", help_heading = "Execution")]

@@ -11,10 +11,13 @@ use flotilla_messages::{
 };
 use flotilla_suites::Repeats;
 
+use crate::record::{Encoder, LogWriter, RunFacts};
 use crate::report::{Context, FailedFiles, ReportFiles, Reported, ShownOutput};
 use crate::runner::control::Control;
+use crate::runner::error::AppError;
+use crate::runner::recording::{self, EventLogs, Recording};
 use crate::runner::reporters;
-use crate::runner::run::LOST_REPORT;
+use crate::runner::run::{self, LOST_REPORT};
 use crate::runner::settings::Settings;
 
 /// What the reports need to know. The list of `--write-expectations` stays as it was: no test has said anything new.
@@ -23,16 +26,18 @@ pub struct Unstarted {
     settings: Settings,
     control: Control,
     root: PathBuf,
+    logs: EventLogs,
     begun: Instant,
 }
 
 impl Unstarted {
     /// Prepares for a run of this tree that begins now.
-    pub fn new(settings: &Settings, control: &Control, root: &Path) -> Self {
+    pub fn new(settings: &Settings, control: &Control, root: &Path, logs: EventLogs) -> Self {
         Self {
             settings: settings.clone(),
             control: control.clone(),
             root: root.to_owned(),
+            logs,
             begun: Instant::now(),
         }
     }
@@ -40,12 +45,14 @@ impl Unstarted {
     /// Writes the reports and prints the summary. Returns the exit code. Must not be called in an actix `System`.
     pub fn interrupted(&self, reason: StopReason) -> u8 {
         let end = self.end(reason, None);
-        if self.write(&end, true) { end.summary.exit_code() } else { LOST_REPORT }
+        if self.write(&end, true, Some(&self.logs)) { end.summary.exit_code() } else { LOST_REPORT }
     }
 
     /// Writes the reports of a run that cannot begin for this reason, which is not printed.
-    pub fn failed(&self, cause: String) {
-        self.write(&self.end(StopReason::Broken, Some(cause)), false);
+    pub fn failed(&self, error: &AppError) {
+        // A run that got this far has ended its own log.
+        let logs = Some(&self.logs).filter(|_| !matches!(error, AppError::Run(run::Error::Run(_))));
+        self.write(&self.end(StopReason::Broken, Some(error.to_string())), false, logs);
     }
 
     fn end(&self, stopped: StopReason, cause: Option<String>) -> RunEnd {
@@ -63,7 +70,7 @@ impl Unstarted {
     }
 
     /// Returns whether all reports were written.
-    fn write(&self, end: &RunEnd, shown: bool) -> bool {
+    fn write(&self, end: &RunEnd, shown: bool, logs: Option<&EventLogs>) -> bool {
         let context = Context {
             root: self.root.clone(),
             builtin: Vec::new(),
@@ -89,18 +96,37 @@ impl Unstarted {
         if shown {
             reporters.push(reporters::of_ending(&self.settings, Repeats::Once, cases, None));
         }
+        let encoder = || Encoder {
+            info: recording::invocation(&self.root),
+            facts: Box::new(NoCases),
+            secrets: recording::secrets(&self.settings),
+        };
+        let recording =
+            logs.map_or_else(|| Ok(Recording::default()), |logs| logs.start(None, &mut files, &encoder));
+        let recording = recording.inspect_err(|error| notice!("runner: {error}"));
+        reporters.extend(recording.iter().flat_map(|recording| &recording.writer).map(LogWriter::reporter));
         let kinds = [EventKind::RunStarted(Box::default()), EventKind::RunFinished(Box::new(end.clone()))];
         for (kind, elapsed) in kinds.into_iter().zip([Duration::ZERO, end.summary.elapsed]) {
             let event = Event { at: SystemTime::now(), elapsed, stats: RunStats::default(), kind };
             reporters.iter_mut().for_each(|reporter| reporter.event(&event));
         }
         // Another signal ends the wait for the reader of a pipe.
-        actix_rt::System::new().block_on(files.finish(reporters::interrupted()))
+        actix_rt::System::new().block_on(async {
+            let all_written = files.finish(reporters::interrupted()).await;
+            let Ok(mut recording) = recording else { return false };
+            recording.finish().await && all_written
+        })
     }
 }
 
 /// No tests.
 struct NoCases;
+
+impl RunFacts for NoCases {
+    fn cases(&self) -> &dyn Cases {
+        self
+    }
+}
 
 impl Cases for NoCases {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {

@@ -202,6 +202,21 @@ pub struct RunEnd {
 }
 
 impl RunEnd {
+    /// The end of a run that broke off at this progress, before it could end in order.
+    pub fn broken(stats: RunStats, elapsed: Duration, cause: String) -> Self {
+        let summary = Summary {
+            counts: stats.counts,
+            skipped: stats.counts.skipped,
+            not_run: stats.listed.saturating_sub(stats.counts.finished()),
+            listing_complete: stats.listing_complete,
+            stopped: Some(StopReason::Broken),
+            elapsed,
+            flaky_fails: false,
+            timeout_fails: false,
+        };
+        Self { cause: Some(cause), ..Self::of(summary) }
+    }
+
     /// The end of a run in which every test has a verdict, without flaky tests and peers.
     pub fn of(summary: Summary) -> Self {
         let (not_run, infra_errors, flaky, peers) = Default::default();

@@ -52,11 +52,25 @@ const BIN: Rule = &[
     ("shell", &[]),
     ("terminal", &[]),
     ("helper_process", &["shell"]),
-    ("report", &["format", "printable", "terminal"]),
-    ("runner", &["format", "host", "printable", "options", "manual", "helper_process", "terminal", "report"]),
+    ("record", &[]),
+    ("report", &["format", "printable", "terminal", "record"]),
+    (
+        "runner",
+        &[
+            "format",
+            "host",
+            "printable",
+            "options",
+            "manual",
+            "helper_process",
+            "terminal",
+            "record",
+            "report",
+        ],
+    ),
     ("peerd", &["format", "host", "options", "manual", "helper_process", "terminal"]),
     // Tests of the programs' documents and help.
-    ("documents", &["options", "manual", "runner", "peerd"]),
+    ("documents", &["options", "manual", "record", "runner", "peerd"]),
     ("help", &["runner", "peerd"]),
     // The files with `main`, which are crates of their own.
     ("mains", &[]),

@@ -22,14 +22,18 @@ pub(super) fn guarded(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
     };
     // The build may be behind a link, but SQLite's flag refuses links anywhere in the path.
     let dir = build.canonicalize()?.join(BUILD_HISTORY_DIR);
-    check(&dir)?;
+    check_not_planted(&dir)?;
     for entry in fs::read_dir(&dir)? {
-        check(&entry?.path())?;
+        check_not_planted(&entry?.path())?;
     }
     Ok((dir.join(name), OpenFlags::SQLITE_OPEN_NOFOLLOW))
 }
 
-fn check(path: &Path) -> io::Result<()> {
+/// Checks one file or directory, which need not exist.
+///
+/// # Errors
+/// It is a link, or another user's.
+pub fn check_not_planted(path: &Path) -> io::Result<()> {
     let found = match path.symlink_metadata() {
         // Another runner has just removed its journal.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

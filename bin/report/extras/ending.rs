@@ -7,6 +7,7 @@ use std::sync::Arc;
 use flotilla_actors::Reporter;
 use flotilla_messages::{Cases, Event, EventKind, FlakyTest, RunEnd, StopReason, Summary};
 
+use crate::record::RerunForm;
 use crate::report::shared::console::Console;
 use crate::report::shared::failed_tests::{FailedTests, joined};
 use crate::report::shared::skips::Skips;
@@ -49,6 +50,18 @@ impl Rerun {
     fn command_for(&self, failed: usize) -> &str {
         let reaches = |limit: NonZeroU64| u64::try_from(failed).is_ok_and(|failed| failed >= limit.get());
         if self.limit.is_some_and(reaches) { &self.unlimited } else { &self.command }
+    }
+}
+
+impl From<Rerun> for RerunForm {
+    fn from(Rerun { command, is_exact, limit, unlimited }: Rerun) -> Self {
+        Self { command, unlimited, is_exact, limit }
+    }
+}
+
+impl From<RerunForm> for Rerun {
+    fn from(RerunForm { command, unlimited, is_exact, limit }: RerunForm) -> Self {
+        Self { command, is_exact, limit, unlimited }
     }
 }
 

@@ -78,7 +78,8 @@ impl Flakiness {
             interrupted: self.interrupted,
             num_failures_by_type: &self.summary,
             path_delimiter: '/',
-            seconds_since_epoch: begun.as_secs_f64(),
+            // No finer than in the event log.
+            seconds_since_epoch: begun.as_micros() as f64 / 1e6,
             tests: &self.tests,
             version: 3,
         };

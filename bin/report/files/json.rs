@@ -86,7 +86,7 @@ struct Leak {
 
 /// The counts of the summary. `failed` includes `crashed` and `timed_out`.
 #[derive(Serialize)]
-struct JsonCounts {
+pub struct JsonCounts {
     passed: u64,
     failed: u64,
     crashed: u64,

@@ -52,6 +52,29 @@ impl ReportFiles {
         Ok(ReportLog { file, stalled: false, delivery: Arc::clone(&self.delivery) })
     }
 
+    /// As [`Self::log`], for a file that stays open in `opened` for later runs, unless one is there already. It is
+    /// locked, which tells its readers that more may come.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn lasting_log(&mut self, path: &Path, opened: &mut Option<File>) -> Result<ReportLog, ReportError> {
+        let file = match opened {
+            Some(file) => {
+                self.taken.push((path.to_owned(), followed(path)));
+                file
+            }
+            None => {
+                let file = opened.insert(self.log(path, false)?.file);
+                if file.metadata().is_ok_and(|file| file.is_file()) {
+                    let _ = file.try_lock();
+                }
+                file
+            }
+        };
+        let file = file.try_clone().map_err(|source| ReportError::new(path, source))?;
+        Ok(ReportLog { file, stalled: false, delivery: self.delivery() })
+    }
+
     /// Returns a file to which a report is added at the run's end. It is not checked before.
     pub fn added_to(&self, path: &Path) -> AddedReport {
         AddedReport { path: path.to_owned(), delivery: Arc::clone(&self.delivery) }

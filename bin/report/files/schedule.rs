@@ -37,10 +37,12 @@ impl Reporter for Schedule {
 /// 1970. `None` if no process ran. A peer's clock is not used: a test on a peer ended when its result arrived.
 fn line(report: &TestReport, now: SystemTime) -> Option<String> {
     let output = report.output.as_ref()?;
-    let start = match output.started {
-        Some(started) => started,
-        None => now.checked_sub(output.duration)?,
+    // No finer than in the event log.
+    let since_1970 = |time: SystemTime| {
+        let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        Duration::new(since.as_secs(), since.subsec_micros() * 1000)
     };
+    let start = output.started.map_or_else(|| since_1970(now).saturating_sub(output.duration), since_1970);
     let word = match report.outcome {
         Outcome::Skip => "SKIP",
         _ if report.as_expected => "PASS",
@@ -49,7 +51,6 @@ fn line(report: &TestReport, now: SystemTime) -> Option<String> {
     };
     let (path, variant) = (report.name.path(), report.name.variant_and_detail());
     let path = on_one_line(&path);
-    let start = start.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let (start, end) = (seconds(start), seconds(start + output.duration));
     Some(format!("{path} {variant}: {word} ({start}:{end})\n"))
 }

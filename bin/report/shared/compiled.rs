@@ -9,6 +9,8 @@ use std::{fs, io};
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::{Recipe, TestCase};
 
+use crate::record::RecordedCases;
+
 /// The maximum number of tests of a run whose files stay for the commands of failures: some 50 kB each.
 const MOST_TESTS: usize = 100;
 /// The number of runs whose files stay.
@@ -53,16 +55,31 @@ pub struct FailedFiles {
     place: Option<PathBuf>,
     /// The path of each test's file, by the test's id; `None` if it could not be written.
     files: Arc<Mutex<BTreeMap<String, Option<PathBuf>>>>,
+    /// In a replay, which writes no files: what the log says of those that the run wrote.
+    recorded: Option<Arc<RecordedCases>>,
 }
 
 impl FailedFiles {
     /// Creates the set for one run. Its files go to a directory below `place`, which also has those of earlier runs.
     pub fn below(place: Option<PathBuf>) -> Self {
-        Self { place, files: Arc::default() }
+        Self { place, ..Self::default() }
+    }
+
+    /// Creates the set of a recorded run.
+    pub fn recorded(cases: Arc<RecordedCases>) -> Self {
+        Self { recorded: Some(cases), ..Self::default() }
+    }
+
+    /// Returns the path of the file of the test with this id, if it was written.
+    pub fn written(&self, id: &str) -> Option<PathBuf> {
+        self.files.lock().unwrap_or_else(PoisonError::into_inner).get(id)?.clone()
     }
 
     /// Returns the path of a test's file, after writing it. `None` if that is not possible, or if too many tests failed.
     pub fn path(&self, root: &Path, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
+        if let Some(recorded) = &self.recorded {
+            return recorded.compiled_file(&case.id);
+        }
         let place = self.place.as_ref()?;
         let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = files.get(&case.id) {

@@ -4,9 +4,11 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{TestCase, shell_words};
+use flotilla_suites::Framework;
 
 use super::compiled::{FailedFiles, kept_path};
 use super::reported::Reported;
+use crate::record::{RunInfo, RunReader, ShardForm, os_string, text_of};
 
 /// Of which tests the output is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +49,39 @@ pub struct Context {
 }
 
 impl Context {
+    /// Returns `info` with what [`Self::of_record`] needs.
+    pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
+        let (index, count) = self.shard;
+        RunInfo {
+            root: text_of(&self.root),
+            builtin_argv: self.builtin.iter().map(text_of).collect(),
+            compiled_dir: self.kept.as_ref().map(text_of),
+            again_argv: self.again.iter().map(text_of).collect(),
+            shard: (count > 1).then_some(ShardForm { number: index + 1, count }),
+            framework: self.framework.into(),
+            ..info
+        }
+    }
+
+    /// Returns the context of a recorded run. Its paths are only to be shown.
+    pub fn of_record(reader: &RunReader) -> Self {
+        let info = reader.info();
+        let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
+        let is_repeated = reader.header().rounds.is_some_and(|rounds| rounds.count != Some(1));
+        let frameworks = [Framework::Standard, Framework::NumFuzzer].map(Framework::as_str);
+        Self {
+            root: os_string(&info.root).into(),
+            builtin: words(&info.builtin_argv),
+            shows: ShownOutput::default(),
+            reported: Reported::new(is_repeated, usize::MAX),
+            kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
+            failed_files: FailedFiles::recorded(reader.cases()),
+            again: words(&info.again_argv),
+            shard: info.shard.as_ref().map_or((0, 1), |shard| (shard.number.saturating_sub(1), shard.count)),
+            framework: frameworks.into_iter().find(|name| *name == info.framework).unwrap_or_default(),
+        }
+    }
+
     #[cfg(test)]
     pub fn for_tests() -> Self {
         Self {

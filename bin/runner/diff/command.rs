@@ -57,15 +57,19 @@ pub fn main(words: Vec<OsString>) -> u8 {
 }
 
 fn compare(diff: &Diff) -> Result<u8, ResultsError> {
-    let (old, new) = (Results::read(&diff.old)?, Results::read(&diff.new)?);
-    let difference = Difference::between(&old, &new);
-    let text = if diff.json { difference.json() } else { difference.text() };
+    Ok(print(&Results::read(&diff.old)?, &Results::read(&diff.new)?, diff.json))
+}
+
+/// Prints the difference between two runs, as text or as JSON. Returns the exit code.
+pub fn print(old: &Results, new: &Results, json: bool) -> u8 {
+    let difference = Difference::between(old, new);
+    let text = if json { difference.json() } else { difference.text() };
     if let Err(error) = io::stdout().lock().write_all(for_stdout(&text).as_bytes()) {
         // A closed pipe is not an error; anything else is, such as a full disk.
         if error.kind() != io::ErrorKind::BrokenPipe {
             notice!("runner: cannot write the differences: {error}");
-            return Ok(5);
+            return 5;
         }
     }
-    Ok(u8::from(!difference.newly_failing.is_empty()))
+    u8::from(!difference.newly_failing.is_empty())
 }

@@ -6,11 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::quoted::typed;
-use flotilla_messages::{Outcome, Verdict};
+use flotilla_messages::{Cases, EventKind, Outcome, TestName, Verdict};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::report::TestNames;
+use crate::record::{RecordError, RunReader};
+use crate::report::{TestNames, why_stopped};
 
 /// Why a file of results cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -172,6 +173,33 @@ impl Results {
     pub fn read(path: &Path) -> Result<Self, ResultsError> {
         let bytes = std::fs::read(path).map_err(|source| ResultsError::Read { path: path.into(), source })?;
         Self::parse(&bytes).map_err(|source| ResultsError::Content { path: path.into(), source })
+    }
+
+    /// Reads the log of a run.
+    ///
+    /// # Errors
+    /// The log is damaged.
+    pub fn of_run(reader: &mut RunReader) -> Result<Self, RecordError> {
+        let test = |name: &TestName| NamedTest {
+            name: name.path(),
+            variant: name.variation(),
+            build: String::new(),
+        };
+        let mut results = Self::default();
+        reader.play(&mut |event| match &event.kind {
+            EventKind::Finished(report) => {
+                results.flaky.extend(report.flaky().then(|| test(&report.name)));
+                if let Some(reason) = report.skip_reason() {
+                    results.skipped.insert(test(&report.name), reason.to_owned());
+                } else {
+                    results.tests.insert(test(&report.name), Some(report.verdict()));
+                }
+            }
+            EventKind::RunFinished(end) => results.stopped = why_stopped(end).zip(Some(end.summary.not_run)),
+            _ => {}
+        })?;
+        results.skipped.extend(reader.cases().skipped_tests().map(|one| (test(&one.name), one.skip.rule)));
+        Ok(results)
     }
 
     /// Reads a file's content.

@@ -22,7 +22,7 @@ use super::unsent::UnsentInputs;
 use super::watched::ScannedFile;
 
 /// Names of directories that no test reads and that change all the time. They are not sent.
-pub const LEFT_OUT: [&str; 4] = [".git", ".hg", ".svn", "__pycache__"];
+pub const LEFT_OUT: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
 
 /// The maximum number of bytes of new files to keep in memory, so that they are read only once: enough for all files of
 /// a suite that a peer sees for the first time.

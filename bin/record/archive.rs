@@ -1,0 +1,51 @@
+//! A record in a zip file. Nothing is ever extracted, so the names in a foreign one are harmless.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+
+use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
+
+/// The first bytes of a zip file.
+pub const ZIP: [u8; 4] = *b"PK\x03\x04";
+/// The name of the record in it.
+const ENTRY: &str = "events.ndjson.zst";
+
+/// Returns a zip file with this file of a record.
+///
+/// # Errors
+/// The record cannot be read.
+pub fn export(mut record: File) -> io::Result<Vec<u8>> {
+    let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
+        let mut archive = ZipArchiveWriter::new(Vec::new());
+        let (mut entry, config) = archive.new_file(ENTRY).unix_permissions(0o100_644).start()?;
+        let mut writer = config.wrap(&mut entry);
+        io::copy(&mut record, &mut writer)?;
+        let (_, descriptor) = writer.finish()?;
+        entry.finish(descriptor)?;
+        archive.finish()
+    };
+    pack().map_err(io::Error::other)
+}
+
+/// Returns the part of a zip file that is the record. zstd has a checksum of its own.
+pub fn record_in(mut file: File) -> io::Result<io::Take<File>> {
+    let find = || -> Result<Option<(u64, u64)>, rawzip::Error> {
+        let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+        let archive = ZipArchive::from_file(file.try_clone()?, &mut buffer)?;
+        let mut entries = archive.entries(&mut buffer);
+        while let Some(entry) = entries.next_entry()? {
+            if entry.file_path().as_bytes() == ENTRY.as_bytes()
+                && entry.compression_method() == CompressionMethod::STORE
+            {
+                return Ok(Some(archive.get_entry(entry.wayfinder())?.compressed_data_range()));
+            }
+        }
+        Ok(None)
+    };
+    let found =
+        find().map_err(|error| io::Error::other(format!("the zip file is cut or damaged: {error}")))?;
+    let (start, end) =
+        found.ok_or_else(|| io::Error::other("this zip file is not one of 'runner runs export'"))?;
+    file.seek(SeekFrom::Start(start))?;
+    Ok(file.take(end.saturating_sub(start)))
+}

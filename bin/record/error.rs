@@ -1,0 +1,40 @@
+//! Why a record cannot be used.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Why a record cannot be found, read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    /// The store in this directory is empty.
+    #[error("no run is recorded in {}", .0.display())]
+    NoRuns(PathBuf),
+    /// The store has other runs than the one of this name.
+    #[error("there is no run {0}: 'runner runs list' shows the recorded ones")]
+    NoSuchRun(String),
+    /// This file or directory cannot be read.
+    #[error("cannot read {}: {}", .0.display(), .1)]
+    Read(PathBuf, io::Error),
+    /// This file has no log, or a damaged one: the line, from 1, and what is wrong there.
+    #[error("cannot read {}: line {}: {}", .0.display(), .1, .2)]
+    Invalid(PathBuf, u64, String),
+    /// This file or directory cannot be written.
+    #[error("cannot write {}: {}", .0.display(), .1)]
+    Write(PathBuf, io::Error),
+    /// The run of this name has not ended.
+    #[error("{0} still goes on: 'runner runs replay --follow' waits for its end")]
+    Running(String),
+    /// Logs are not parts of one run, for this reason.
+    #[error("cannot merge: {0}")]
+    Merge(String),
+}
+
+impl RecordError {
+    pub(super) fn reading(path: &Path) -> impl Fn(io::Error) -> Self {
+        |source| Self::Read(path.to_owned(), source)
+    }
+
+    pub(super) fn writing(path: &Path) -> impl Fn(io::Error) -> Self {
+        |source| Self::Write(path.to_owned(), source)
+    }
+}

@@ -1,0 +1,241 @@
+//! Records that are made from other logs. Lines are read and written anew, so that a store gets only valid ones.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use flotilla_messages::{RunStats, TestName};
+
+use super::error::RecordError;
+use super::form::end::EndForm;
+use super::form::line::{CountsForm, EventLine, LineBody};
+use super::form::start::StartForm;
+use super::form::values::{TestKey, micros};
+use super::reader::{RunReader, RunState};
+use super::store::RecordStore;
+
+/// Adds a copy of a log to a store, and returns its number there.
+///
+/// # Errors
+/// The log is damaged or still grows, or the store cannot be written.
+pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
+    add(store, &mut || {
+        let mut line = next_of_ended(reader)?;
+        if let Some(EventLine { body: LineBody::RunStarted(start), .. }) = &mut line {
+            start.run.imported = true;
+        }
+        Ok(line)
+    })
+}
+
+/// Adds one run with the tests of all parts to a store, as if they had started together. Returns its number.
+///
+/// # Errors
+/// A log is damaged or has no end, a shard is missing, a test is in two parts, or the store cannot be written.
+pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, RecordError> {
+    check_shards(&parts)?;
+    let mut merger = Merger {
+        started_us: parts.iter().map(|part| micros(part.started())).min().unwrap_or_default(),
+        counts: vec![RunStats::default().into(); parts.len()],
+        ..Merger::default()
+    };
+    for part in &mut parts {
+        if let Some(EventLine { body: LineBody::RunStarted(start), .. }) = part.next_line()? {
+            merger.add_start(*start);
+        }
+        merger.heads.push(next_of_whole(part)?);
+    }
+    merger.parts = parts;
+    add(store, &mut || merger.next_line())
+}
+
+/// Makes a record of all lines, or none.
+fn add(
+    store: &RecordStore,
+    next: &mut dyn FnMut() -> Result<Option<EventLine>, RecordError>,
+) -> Result<u64, RecordError> {
+    let mut file = store.create(false)?;
+    let number = file.number;
+    let write = || {
+        let mut bytes = Vec::new();
+        while let Some(line) = next()? {
+            bytes.clear();
+            line.write(&mut bytes);
+            file.write(&bytes)?;
+        }
+        file.finish(&bytes)
+    };
+    write().inspect_err(|_| store.remove(number))?;
+    store.prune(number);
+    Ok(number)
+}
+
+fn next_of_ended(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
+    match reader.next_line()? {
+        None => reader.check_ended().map(|()| None),
+        line => Ok(line),
+    }
+}
+
+fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
+    match next_of_ended(reader)? {
+        None if reader.state() == RunState::Cut => {
+            Err(RecordError::Merge(format!("{} was killed, or its log is cut", reader.name())))
+        }
+        line => Ok(line),
+    }
+}
+
+#[derive(Default)]
+struct Merger {
+    parts: Vec<RunReader>,
+    /// The next line of each part.
+    heads: Vec<Option<EventLine>>,
+    /// The counts of each part so far.
+    counts: Vec<CountsForm>,
+    started_us: u64,
+    elapsed_ns: u64,
+    /// The first line, until it is taken.
+    start: Option<StartForm>,
+    /// The last line as far as it is known, until it is taken.
+    end: Option<EndForm>,
+    /// The new key of each part's tests.
+    keys: HashMap<(usize, TestKey), TestKey>,
+    /// The part that has each test.
+    owners: HashMap<TestName, usize>,
+    skipped: HashSet<TestName>,
+}
+
+impl Merger {
+    fn add_start(&mut self, start: StartForm) {
+        let all = self.start.get_or_insert_with(|| start.clone());
+        // These are about one part.
+        (all.run.shard, all.run.rerun, all.forecast, all.shuffle) = (None, None, None, None);
+        all.run.merged = self.counts.len();
+        let new = start.builds.into_iter().filter(|build| {
+            !all.builds
+                .iter()
+                .any(|known| (&known.product, &known.variants) == (&build.product, &build.variants))
+        });
+        all.builds.extend(new.collect::<Vec<_>>());
+    }
+
+    fn next_line(&mut self) -> Result<Option<EventLine>, RecordError> {
+        Ok(self.next_body()?.map(|body| EventLine {
+            body,
+            counts: CountsForm::sum(&self.counts).into(),
+            time_us: self.started_us.saturating_add(self.elapsed_ns / 1000),
+            elapsed_ns: self.elapsed_ns,
+        }))
+    }
+
+    fn next_body(&mut self) -> Result<Option<LineBody>, RecordError> {
+        if let Some(start) = self.start.take() {
+            return Ok(Some(LineBody::RunStarted(Box::new(start))));
+        }
+        while let Some((part, line)) = self.take_earliest() {
+            self.heads[part] = next_of_whole(&mut self.parts[part])?;
+            self.counts[part] = line.counts;
+            self.elapsed_ns = self.elapsed_ns.max(line.elapsed_ns);
+            if let Some(body) = self.adopt(part, line.body)? {
+                return Ok(Some(body));
+            }
+        }
+        let Some(mut end) = self.end.take() else { return Ok(None) };
+        let counts = CountsForm::sum(&self.counts).counts;
+        end.skipped = self.skipped.len() as u64 + counts.skipped;
+        end.exit_code = end.summary(counts).exit_code().max(end.omissions.fail.into());
+        Ok(Some(LineBody::RunFinished(end)))
+    }
+
+    fn take_earliest(&mut self) -> Option<(usize, EventLine)> {
+        let order = |line: &EventLine| {
+            (matches!(line.body, LineBody::TestSkipped(_) | LineBody::TestNotRun(_)), line.elapsed_ns)
+        };
+        let (_, part) = self
+            .heads
+            .iter()
+            .zip(0_usize..)
+            .filter_map(|(head, part)| Some((order(head.as_ref()?), part)))
+            .min()?;
+        Some((part, self.heads[part].take()?))
+    }
+
+    /// Returns what becomes of a part's line.
+    fn adopt(&mut self, part: usize, mut body: LineBody) -> Result<Option<LineBody>, RecordError> {
+        match &mut body {
+            LineBody::TestPlaced(form) => self.renumber(part, &mut form.key),
+            LineBody::TestStarted(form) => self.renumber(part, &mut form.key),
+            LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+                self.claim(part, form.test.clone().into())?;
+                self.renumber(part, &mut form.key);
+                form.earlier.iter_mut().for_each(|attempt| attempt.key = form.key);
+            }
+            LineBody::TestNotRun(form) => {
+                self.claim(part, form.test.clone().into())?;
+                self.renumber(part, &mut form.key);
+            }
+            // Several shards may skip a test.
+            LineBody::TestSkipped(form) => {
+                return Ok(self.skipped.insert(form.test.clone().into()).then_some(body));
+            }
+            LineBody::RunFinished(end) => {
+                end.infrastructure_errors.iter_mut().for_each(|error| self.renumber(part, &mut error.key));
+                self.add_end(std::mem::take(end));
+                return Ok(None);
+            }
+            LineBody::RunStarted(_)
+            | LineBody::TestsListed(_)
+            | LineBody::TestSlow(_)
+            | LineBody::PeerChanged(_)
+            | LineBody::InputsSent(_)
+            | LineBody::Notice(_)
+            | LineBody::RunPaused(_)
+            | LineBody::RunStopping(_) => {}
+        }
+        Ok(Some(body))
+    }
+
+    fn renumber(&mut self, part: usize, key: &mut TestKey) {
+        let next = TestKey(self.keys.len() as u64);
+        *key = *self.keys.entry((part, *key)).or_insert(next);
+    }
+
+    fn claim(&mut self, part: usize, test: TestName) -> Result<(), RecordError> {
+        match self.owners.insert(test.clone(), part).filter(|other| *other != part) {
+            None => Ok(()),
+            Some(other) => {
+                let [one, other] = [part.min(other), part.max(other)].map(|part| self.parts[part].name());
+                Err(RecordError::Merge(format!("{test} is in both {one} and {other}")))
+            }
+        }
+    }
+
+    fn add_end(&mut self, end: EndForm) {
+        let Some(all) = &mut self.end else {
+            self.end = Some(end);
+            return;
+        };
+        if end.stopped.is_some() && (all.stopped.is_none() || end.exit_code > all.exit_code) {
+            (all.stopped, all.reason, all.exit_code) = (end.stopped, end.reason, end.exit_code);
+        }
+        all.duration_ns = all.duration_ns.max(end.duration_ns);
+        all.not_run = all.not_run.saturating_add(end.not_run);
+        all.all_listed &= end.all_listed;
+        all.flaky_fails |= end.flaky_fails;
+        all.timeout_fails |= end.timeout_fails;
+        all.infrastructure_errors.extend(end.infrastructure_errors);
+        all.peers.extend(end.peers);
+        all.omissions.fail |= end.omissions.fail;
+        all.omissions.not_understood = all.omissions.not_understood.max(end.omissions.not_understood);
+    }
+}
+
+/// Fails unless all shards are there: some of them would pass for the whole run.
+fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
+    let shards = parts.iter().filter_map(|part| part.info().shard.as_ref());
+    let shards: BTreeSet<(u32, u32)> = shards.map(|shard| (shard.count, shard.number)).collect();
+    let mut all = shards.iter().flat_map(|&(count, _)| (1..=count).map(move |number| (count, number)));
+    match all.find(|shard| !shards.contains(shard)) {
+        Some((count, number)) => Err(RecordError::Merge(format!("shard {number} of {count} is missing"))),
+        None => Ok(()),
+    }
+}

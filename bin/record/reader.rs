@@ -1,0 +1,300 @@
+//! From lines to events.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use flotilla_actors::run::aggregator::{Moment, Progress};
+use flotilla_messages::{CaseId, Event, EventKind, RunEnd, RunHeader, RunStatus};
+
+use super::cases::RecordedCases;
+use super::error::RecordError;
+use super::file::{is_being_written, is_original};
+use super::form::end::{EndForm, Omissions, RunBrief};
+use super::form::line::{CountsForm, EventLine, LineBody};
+use super::form::progress::{SendingForm, StartedForm};
+use super::form::start::{FORMAT, RunInfo, StartForm};
+use super::form::values::{bounded, each, micros, nanos, place_of, time_of};
+use super::lines::{LogLines, NextLine};
+
+/// How far a run is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    /// It goes on, and its log grows.
+    Running,
+    /// Its log has no end: it was killed, or the file is cut.
+    Cut,
+    /// It has ended.
+    Finished,
+}
+
+/// Reads a log, and yields its events. If the run goes on, more may come after `None`.
+pub struct RunReader {
+    lines: LogLines,
+    start: StartForm,
+    started: SystemTime,
+    /// The first line, until it is taken.
+    first: Option<EventLine>,
+    number: Option<u64>,
+    is_own: bool,
+    state: RunState,
+    /// What a line must contain to be read.
+    wanted: String,
+    cases: Arc<RecordedCases>,
+    /// Finds what the last line does not repeat, such as the flaky tests, as it did during the run.
+    progress: Progress,
+    /// The run's start by the clock of `progress`.
+    begun: Instant,
+    latest: Moment,
+    not_run: Vec<CaseId>,
+    /// The last line, once it is read.
+    end: EndForm,
+}
+
+impl RunReader {
+    /// Opens a record, an exported one, or a file of `--events`.
+    ///
+    /// # Errors
+    /// The file cannot be read, or does not begin as a log of a known version.
+    pub fn open(path: &Path) -> Result<Self, RecordError> {
+        Self::of_file(path, File::open(path).map_err(RecordError::reading(path))?, None)
+    }
+
+    /// Reads a log that is not compressed. `path` is for errors.
+    ///
+    /// # Errors
+    /// As for [`Self::open`].
+    pub fn new(path: &Path, input: Box<dyn Read>) -> Result<Self, RecordError> {
+        let mut lines = LogLines::new(path, input);
+        lines.advance()?;
+        Self::at_first(lines)
+    }
+
+    /// `number` is that of a file in a store.
+    pub(super) fn of_file(path: &Path, file: File, number: Option<u64>) -> Result<Self, RecordError> {
+        let (is_own, is_running) = (number.is_some() && is_original(&file), is_being_written(&file));
+        let mut lines = LogLines::of_file(path, file, is_own).map_err(RecordError::reading(path))?;
+        if lines.advance()? != NextLine::Read && is_running {
+            return Err(RecordError::Running(name(number, path)));
+        }
+        Ok(Self { number, is_own, ..Self::at_first(lines)? })
+    }
+
+    fn at_first(lines: LogLines) -> Result<Self, RecordError> {
+        let first = EventLine::check_version(&lines.line).and_then(|()| EventLine::parse(&lines.line));
+        let first = first.map_err(|error| lines.invalid(&error))?;
+        let Some(EventLine { body: LineBody::RunStarted(start), time_us, .. }) = first.clone() else {
+            return Err(lines.invalid(&"it is not run_started"));
+        };
+        let (begun, started) = (Instant::now(), time_of(time_us));
+        Ok(Self {
+            lines,
+            start: *start,
+            started,
+            first,
+            number: None,
+            is_own: false,
+            state: RunState::Running,
+            wanted: String::new(),
+            cases: Arc::default(),
+            progress: Progress::new(begun),
+            begun,
+            latest: Moment { instant: begun, at: started },
+            not_run: Vec::new(),
+            end: EndForm::default(),
+        })
+    }
+
+    /// Reads only the first line and those with this text in a string, which is much quicker. The state and the end of
+    /// the run then mean nothing.
+    #[must_use]
+    pub fn only_lines_with(self, text: &str) -> Self {
+        let quoted = serde_json::Value::from(text).to_string();
+        Self { wanted: quoted[1..quoted.len() - 1].to_owned(), ..self }
+    }
+
+    /// How and where the run was started.
+    pub fn info(&self) -> &RunInfo {
+        &self.start.run
+    }
+
+    /// The header of its first event.
+    pub fn header(&self) -> RunHeader {
+        self.start.clone().into()
+    }
+
+    /// When it started.
+    pub fn started(&self) -> SystemTime {
+        self.started
+    }
+
+    /// Its number, if it is from a store.
+    pub fn number(&self) -> Option<u64> {
+        self.number
+    }
+
+    /// Its name in messages: `run 12`, or the file.
+    pub fn name(&self) -> String {
+        name(self.number, &self.lines.path)
+    }
+
+    /// Whether this user's runner wrote the record in this place. Nothing in any other may be acted on.
+    pub fn is_own(&self) -> bool {
+        self.is_own
+    }
+
+    /// Whether the log may have parts that this version does not know.
+    pub fn is_newer(&self) -> bool {
+        self.start.format.minor > FORMAT.minor
+    }
+
+    /// Why there is no further event, once there is none.
+    pub fn state(&self) -> RunState {
+        self.state
+    }
+
+    /// The tests that the log has named so far.
+    pub fn cases(&self) -> Arc<RecordedCases> {
+        Arc::clone(&self.cases)
+    }
+
+    /// What the run left out, once it has finished.
+    pub fn omissions(&self) -> &Omissions {
+        &self.end.omissions
+    }
+
+    /// How the run ended, after its last event.
+    pub fn brief(&self) -> RunBrief {
+        self.end.brief(self.progress.stats().counts)
+    }
+
+    /// To be called when there is no further event.
+    ///
+    /// # Errors
+    /// The run still goes on.
+    pub fn check_ended(&self) -> Result<(), RecordError> {
+        if self.state == RunState::Running { Err(RecordError::Running(self.name())) } else { Ok(()) }
+    }
+
+    /// The state of a run that goes on, at the time `at`.
+    pub fn status(&self, at: SystemTime) -> RunStatus {
+        let instant = self.latest.instant + at.duration_since(self.latest.at).unwrap_or_default();
+        self.progress.status(Moment { instant, at })
+    }
+
+    /// Passes on all events that there are now. The last one is always the end of the run: if the log has none,
+    /// [one that says so](Self::missing_end).
+    ///
+    /// # Errors
+    /// The log is damaged.
+    pub fn play(&mut self, consumer: &mut dyn FnMut(&Event)) -> Result<(), RecordError> {
+        for event in self.by_ref() {
+            consumer(&event?);
+        }
+        self.missing_end().iter().for_each(consumer);
+        Ok(())
+    }
+
+    /// Returns an end for a log that has none, so that no report takes it for a whole run.
+    pub fn missing_end(&mut self) -> Option<Event> {
+        let reason = match self.state {
+            RunState::Finished => return None,
+            RunState::Running => "it had not ended when its log was read",
+            RunState::Cut => "it was killed, or its log is cut",
+        };
+        let RunStatus { at, elapsed, stats, .. } = self.progress.status(self.latest);
+        let end = RunEnd::broken(stats, elapsed, reason.into());
+        let body = LineBody::RunFinished(EndForm::new(end, Omissions::default()));
+        self.event(EventLine { body, counts: stats.into(), time_us: micros(at), elapsed_ns: nanos(elapsed) })
+    }
+
+    /// Returns the next line of a known type.
+    pub(super) fn next_line(&mut self) -> Result<Option<EventLine>, RecordError> {
+        if self.first.is_some() || self.state != RunState::Running {
+            return Ok(self.first.take());
+        }
+        // An error ends the log as well.
+        self.state = RunState::Cut;
+        let line = loop {
+            match self.lines.advance()? {
+                NextLine::Read => {}
+                NextLine::NotYet => break None,
+                NextLine::End => return Ok(None),
+            }
+            let line = self.lines.line.trim_ascii_end();
+            if str::from_utf8(line).map_err(|error| self.lines.invalid(&error))?.contains(&self.wanted)
+                && let Some(line) = EventLine::parse(line).map_err(|error| self.lines.invalid(&error))?
+            {
+                break Some(line);
+            }
+        };
+        self.state = match line.as_ref().map(|line| &line.body) {
+            // To look further also verifies the checksum.
+            Some(LineBody::RunFinished(_)) if self.lines.advance()? != NextLine::Read => RunState::Finished,
+            Some(LineBody::RunStarted(_) | LineBody::RunFinished(_)) => {
+                return Err(self.lines.invalid(&"the file has more than one run"));
+            }
+            _ => RunState::Running,
+        };
+        Ok(line)
+    }
+
+    /// Returns the event of a line, if it is one for reporters.
+    fn event(&mut self, EventLine { body, counts, time_us, elapsed_ns }: EventLine) -> Option<Event> {
+        self.cases.note(&body);
+        let stats = CountsForm::sum(&[counts]);
+        let kind = match body {
+            LineBody::RunStarted(form) => EventKind::RunStarted(Box::new((*form).into())),
+            LineBody::TestsListed(_) => {
+                EventKind::Listed { tests: stats.listed, complete: stats.listing_complete }
+            }
+            LineBody::TestPlaced(form) => EventKind::Placed(Box::new(form.into_placement()?)),
+            LineBody::TestStarted(StartedForm { key, test, timeout_ns, peer }) => {
+                let timeout = Duration::from_nanos(timeout_ns);
+                EventKind::Started { test: key.into(), name: test.into(), place: place_of(peer), timeout }
+            }
+            LineBody::TestSlow(form) => EventKind::Slow(Box::new(form.into())),
+            LineBody::TestRerun(form) => EventKind::Rerun(Box::new((*form).into())),
+            LineBody::TestFinished(form) => EventKind::Finished(Box::new((*form).into())),
+            LineBody::PeerChanged(form) => EventKind::Peer(form.into_news()?),
+            LineBody::InputsSent(SendingForm { peer, sent_bytes, total_bytes }) => {
+                EventKind::Sending { peer, sent: bounded(sent_bytes), total: bounded(total_bytes) }
+            }
+            LineBody::Notice(form) => EventKind::Notice(form.text),
+            LineBody::RunPaused(_) => EventKind::Pausing,
+            LineBody::RunStopping(form) => EventKind::Stopping(form.into()),
+            LineBody::TestSkipped(_) => return None,
+            LineBody::TestNotRun(form) => {
+                self.not_run.push(form.key.into());
+                return None;
+            }
+            LineBody::RunFinished(form) => {
+                let end = self.progress.end(form.summary(stats.counts), std::mem::take(&mut self.not_run));
+                self.end = form.clone();
+                let infra_errors = each(form.infrastructure_errors);
+                EventKind::RunFinished(Box::new(RunEnd { infra_errors, cause: form.reason, ..end }))
+            }
+        };
+        let instant = self.latest.instant.max(self.begun + Duration::from_nanos(elapsed_ns));
+        self.latest = Moment { instant, at: time_of(time_us) };
+        Some(Event { stats, ..self.progress.event(self.latest, kind) })
+    }
+}
+
+fn name(number: Option<u64>, path: &Path) -> String {
+    number.map_or_else(|| path.display().to_string(), |number| format!("run {number}"))
+}
+
+impl Iterator for RunReader {
+    type Item = Result<Event, RecordError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(event) = self.next_line().transpose()?.map(|line| self.event(line)).transpose() {
+                return Some(event);
+            }
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! `runner runs`: the recorded runs of a tree.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `cli` | the command line, and the short commands |
+//! | `place` | finds the records of a tree |
+//! | `list` | `runner runs list` |
+//! | `replay` | `runner runs replay` |
+//! | `error` | why a command failed |
+
+mod cli;
+mod error;
+mod list;
+mod place;
+mod replay;
+
+#[cfg(test)]
+pub(crate) use cli::DECLARED;
+pub use cli::{command, main};

@@ -1,0 +1,92 @@
+//! `runner --events`, and logs of other versions.
+
+use std::fs::File;
+
+use serde_json::json;
+
+use crate::kit::{command, ended, held, lines, listed, mixed, runner, says, text};
+use crate::support::{Fixture, until};
+
+fn record(tree: &Fixture) -> String {
+    let file = File::open(tree.path("out/.flotilla/history.runs/1.ndjson.zst")).unwrap();
+    String::from_utf8(zstd::decode_all(file).unwrap()).unwrap()
+}
+
+#[test]
+fn standard_output_has_the_lines_of_the_record_and_nothing_else() {
+    let tree = mixed();
+    let ran = runner(&tree, "--no-variants --no-capture --events -", 1);
+    assert!(ran.stderr().contains("4 tests: 1 passed") && ran.stderr().contains("fine"), "{}", ran.all());
+    assert_eq!(ran.stdout(), record(&tree));
+    let lines = lines(&ran.stdout());
+    let of_failure: Vec<_> = lines.iter().filter(|line| line["test"]["name"] == "fails").collect();
+    let types: Vec<_> = of_failure.iter().map(|line| &line["type"]).collect();
+    assert_eq!(types, ["test_placed", "test_started", "test_finished"]);
+    assert_eq!(of_failure[2]["process"]["stderr"], json!({"text": "two\n"}));
+    assert_eq!(lines.last().unwrap()["exit_code"], 1);
+}
+
+#[test]
+fn a_line_is_written_when_it_happens() {
+    let (tree, run) = held("--events=log");
+    until("the verdict is there", || text(&tree, "log").contains("test_finished"));
+    tree.file("go", "");
+    ended(run, 1);
+}
+
+#[test]
+fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_record() {
+    let tree = Fixture::with(&[("floods", "seq 100000; exit 1"), ("passes", "")]);
+    let start = || command(&tree, "--no-variants -j1 -p stream --events -").spawn().unwrap();
+    let slow = start();
+    until("the run is recorded", || listed(&tree).first().is_some_and(|run| run["status"] == "failed"));
+    assert_eq!(ended(slow, 1).stdout(), record(&tree));
+
+    let mut gone = start();
+    drop(gone.stdout.take());
+    says(&ended(gone, 5), "cannot write the file of --events: Broken pipe");
+    assert_eq!(listed(&tree)[1]["counts"]["passed"], 1);
+}
+
+#[test]
+fn a_run_that_cannot_begin_or_breaks_off_has_one_whole_log() {
+    let (unreadable, no_host) = (mixed(), crate::support::test262::checkout());
+    unreadable.status("[[");
+    for (tree, words) in [(unreadable, ""), (no_host, "--shell=/bin/false --host=qjs")] {
+        tree.file("log", "of an earlier run");
+        runner(&tree, &format!("--events=log {words}"), 5);
+        assert_eq!(lines(&text(&tree, "log")).last().unwrap()["stopped"]["cause"], "broken");
+        assert_eq!(runner(&tree, "runs replay log", 5).stderr(), "");
+    }
+}
+
+#[test]
+fn values_of_variables_are_in_no_event_record_or_log() {
+    let tree = Fixture::with(&[("tells", "echo \"it is $TOKEN\"; exit 1")]);
+    let words =
+        "--no-variants -p verbose --events=log --env TOKEN --env TYPED=hush-2 --extra-flags=--key=hush-1";
+    let variables = [("TOKEN", "hush-1"), ("OTHER", "hush-3"), ("FLOTILLA_LOG", "trace")];
+    let ran = ended(command(&tree, words).envs(variables).spawn().unwrap(), 1);
+    for log in [text(&tree, "log"), record(&tree), ran.stderr()] {
+        assert!(!log.contains("hush"), "{log}");
+    }
+    assert!(record(&tree).contains("\"OTHER\""));
+    let hidden = ran.stdout().replace("hush-1", "${TOKEN}").replace("hush-2", "${TYPED}");
+    let replayed = runner(&tree, "runs replay -p verbose", 1).stdout();
+    assert_eq!(replayed.replace('\'', ""), hidden.replace('\'', ""));
+}
+
+/// The stored logs must never be changed. A new version adds its own.
+#[test]
+fn logs_of_older_and_newer_versions_are_read() {
+    let tree = Fixture::new();
+    tree.copy("tests/runs/logs", "logs");
+    let old = runner(&tree, "runs replay logs/1.0.ndjson -p verbose --explain", 3);
+    assert_eq!(old.stderr(), "");
+    insta::assert_snapshot!("old_log", old.stdout());
+    let new = runner(&tree, "runs replay logs/1.99.ndjson -p verbose --explain", 1);
+    says(&new, "logs/1.99.ndjson is from a newer runner");
+    insta::assert_snapshot!("new_log", new.stdout());
+    tree.file("next", "{\"format\":{\"major\":2,\"minor\":1}}\n");
+    says(&runner(&tree, "runs replay next", 2), "its format is 2.1, and this runner reads only 1.x");
+}
