@@ -14,10 +14,15 @@ use support::{Fixture, RUNNER, Ran};
 
 /// Sets up a machine that works for others, and one that runs tests; they trust each other.
 fn two() -> (Machine, Machine) {
+    two_with(&[])
+}
+
+/// The same, with these options for the daemon.
+fn two_with(options: &[&str]) -> (Machine, Machine) {
     let (peer, own) = (Machine::new(), Machine::new());
     peer.done(&["approve", &own.pem()]);
     own.done(&["approve", &peer.pem()]);
-    peer.start(&[]);
+    peer.start(options);
     (peer, own)
 }
 
@@ -79,6 +84,22 @@ fn a_fresh_build_learns_durations_from_the_own_daemon_even_after_its_restart() {
     assert_eq!(placed(&Fixture::with(&scripts)), ["a", "b", "c", "d"]);
     own.start(&[]);
     assert_eq!(placed(&Fixture::with(&scripts))[..2], ["b", "c"]);
+}
+
+#[test]
+fn a_run_on_a_peer_is_replayed_and_no_log_has_what_env_passed_to_it() {
+    let (peer, own) = two_with(&["--set", "log.level=trace"]);
+    let address = peer.ports().unwrap().work.to_string();
+    let tree = Fixture::with(&[("passes", ""), ("tells", "echo \"it is $TOKEN\"; exit 1")]);
+    let shown = ["-pstream", "--explain", "--show-output=failed"];
+    let mut run = runner(&own, &tree.root(), &["--local-jobs=0", "--peer", &address, "--env=TOKEN"]);
+    let live =
+        Ran(run.args(shown).envs([("TOKEN", "hush-hush"), ("FLOTILLA_LOG", "trace")]).output().unwrap());
+    assert!(live.stdout().contains("it is hush-hush"), "{}", live.all());
+    assert!(!live.stderr().contains("hush-hush") && !peer.log().contains("hush-hush"));
+    let mut replay = Command::new(RUNNER);
+    replay.args(["runs", "replay", "--no-config", "--root"]).arg(tree.root()).args(shown);
+    assert_eq!(Ran(replay.output().unwrap()).stdout(), live.stdout().replace("hush-hush", "${TOKEN}"));
 }
 
 /// V8's NetworkedRunner.Run returned `not self.failed` as an exit code: 1 for success.

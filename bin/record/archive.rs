@@ -2,7 +2,9 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::MetadataExt;
 
+use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
 
 /// The first bytes of a zip file.
@@ -17,7 +19,9 @@ const ENTRY: &str = "events.ndjson.zst";
 pub fn export(mut record: File) -> io::Result<Vec<u8>> {
     let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
         let mut archive = ZipArchiveWriter::new(Vec::new());
-        let (mut entry, config) = archive.new_file(ENTRY).unix_permissions(0o100_644).start()?;
+        let modified = UtcDateTime::from_unix(record.metadata()?.mtime());
+        let (mut entry, config) =
+            archive.new_file(ENTRY).last_modified(modified).unix_permissions(0o100_644).start()?;
         let mut writer = config.wrap(&mut entry);
         io::copy(&mut record, &mut writer)?;
         let (_, descriptor) = writer.finish()?;

@@ -140,7 +140,8 @@ impl RunReader {
         name(self.number, &self.lines.path)
     }
 
-    /// Whether this user's runner wrote the record in this place. Nothing in any other may be acted on.
+    /// Whether this user's runner wrote the record in this place. Nothing in any other may be acted on. Tests can
+    /// still have changed it, even with `--sandbox`, if it is in their tree.
     pub fn is_own(&self) -> bool {
         self.is_own
     }

@@ -93,6 +93,7 @@ fn a_run_that_goes_on_is_followed_and_never_taken_for_a_whole_one() {
 fn following_ends_when_the_run_is_killed() {
     let (tree, mut run) = held("");
     let follower = follower(&tree);
+    assert_eq!(listed(&tree)[0]["status"], "running");
     run.kill().unwrap();
     run.wait().unwrap();
     says(&ended(follower, 5), "run 1 was killed, or its log is cut");
