@@ -91,6 +91,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
 
 fn header() -> RunHeader {
     RunHeader {
+        local_only: None,
         builds: vec![BuildHeader {
             build_dir: Some("out/build".into()),
             detected: vec!["asan".into(), "is_debug".into()],
@@ -134,7 +135,7 @@ fn peer(name: &str, part: PeerPart) -> EventKind {
 
 fn placement() -> Placement {
     let why = Why::Next { expected: Some(Duration::from_millis(1500)) };
-    Placement { test: CaseId(10), place: Place::Peer("bob".into()), attempt: 1, why }
+    Placement { test: CaseId(10), position: 9, place: Place::Peer("bob".into()), attempt: 1, why }
 }
 
 fn started(test: u64, name: &str) -> EventKind {

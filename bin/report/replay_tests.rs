@@ -235,7 +235,12 @@ fn other_kinds(
         Why::Rerun,
         Why::Confirmation { peer: text() },
     ];
-    let parts = [PeerPart::Asked, PeerPart::Joined { sent: number }, PeerPart::Out { reason: text() }];
+    let parts = [
+        PeerPart::Asked,
+        PeerPart::Idle { reason: text() },
+        PeerPart::Joined { sent: number },
+        PeerPart::Out { reason: text() },
+    ];
     let mut kinds = vec![
         EventKind::Listed { tests: number, complete: number > 5 },
         EventKind::Started { test, name: Known.name(test), place: place(), timeout: time },
@@ -251,9 +256,9 @@ fn other_kinds(
         EventKind::Notice(text()),
     ];
     kinds.extend(parts.map(|part| EventKind::Peer(PeerNews { peer: place().to_string(), part })));
-    kinds.extend(
-        whys.map(|why| EventKind::Placed(Box::new(Placement { test, place: place(), attempt: 2, why }))),
-    );
+    kinds.extend(whys.map(|why| {
+        EventKind::Placed(Box::new(Placement { test, position: 7, place: place(), attempt: 2, why }))
+    }));
     kinds
 }
 

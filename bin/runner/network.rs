@@ -18,10 +18,10 @@ use flotilla_actors::trust::identity::{Home, Identity};
 use flotilla_actors::run::PeersOptions;
 use flotilla_actors::run::proxy::{PeerNames, Target};
 use flotilla_actors::trust::{Ledger, Policy};
-use flotilla_messages::Fingerprint;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::{Fingerprint, PeerNews, PeerPart};
 use flotilla_suites::{Inputs, Outside, Products, RESERVED};
 
 use tokio::task::JoinHandle;
@@ -42,18 +42,40 @@ const DEFAULT_MIN_SECONDS: u32 = 3;
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
 /// The default of `--infra-wait`, in seconds.
 const DEFAULT_INFRA_WAIT: u32 = 60;
+/// The most strangers that a run records. Anybody on the network can make up thousands.
+const MOST_STRANGERS: usize = 32;
 
 /// The other machines that a run can use.
 #[derive(Default)]
 pub struct Network {
     /// The peers, if any may be used.
     pub peers: Option<PeersOptions>,
-    /// Why none may be used, if the user should know.
-    pub why_not: Option<String>,
-    /// Trusted peers that the daemon knows but cannot use now, with the reasons.
-    pub unusable: Vec<(String, String)>,
+    /// Why none may be used.
+    pub why_not: Option<NoPeers>,
+    /// Machines that the daemon knows but the run cannot use, with the reasons.
+    pub unusable: Vec<PeerNews>,
     /// The session with the local daemon, which holds this run's claim on job slots and reports changes of peers.
     daemon: Option<(DaemonSession, JoinHandle<()>)>,
+}
+
+/// Why a run uses no peers.
+pub struct NoPeers {
+    /// The reason; reads well after "all tests run on this machine: ".
+    pub reason: String,
+    /// True if the user does not count on peers. Then only `runner why` shows the reason.
+    pub is_expected: bool,
+}
+
+impl NoPeers {
+    fn new(reason: impl Into<String>, is_expected: bool) -> Self {
+        Self { reason: reason.into(), is_expected }
+    }
+}
+
+impl From<String> for NoPeers {
+    fn from(reason: String) -> Self {
+        Self::new(reason, false)
+    }
 }
 
 /// The parts of a run that the search for peers needs.
@@ -76,14 +98,12 @@ impl Network {
     /// Looks for peers, and claims job slots from the local daemon.
     pub async fn find(request: &Request<'_>) -> Self {
         let mut network = Self::default();
-        if request.settings.no_network {
-            return network;
-        }
         match network.find_peers(request).await {
-            Ok(Some(_)) if request.writes_expected => {
-                network.why_not = Some("expected files are updated from the output on this machine".into());
+            Ok(_) if request.writes_expected => {
+                network.why_not =
+                    Some(NoPeers::new("expected files are updated from the output on this machine", false));
             }
-            Ok(peers) => network.peers = peers,
+            Ok(peers) => network.peers = Some(peers),
             Err(why) => network.why_not = Some(why),
         }
         network
@@ -124,44 +144,38 @@ impl Network {
         let _ = tokio::time::timeout(DAEMON_TIMEOUT, closed).await;
     }
 
-    /// Finds the peers; `None` if the user does not expect any.
-    async fn find_peers(&mut self, request: &Request<'_>) -> Result<Option<PeersOptions>, String> {
+    async fn find_peers(&mut self, request: &Request<'_>) -> Result<PeersOptions, NoPeers> {
         let settings = request.settings;
+        if settings.no_network {
+            return Err(NoPeers::new("--no-network is set", true));
+        }
         let asked_for = settings.network || !settings.peer.is_empty() || request.jobs == 0;
         let named = request.home.is_some();
         let Some(home) = Home::find(request.home.clone()) else {
-            return if asked_for { Err("no home directory found".into()) } else { Ok(None) };
+            return Err(NoPeers::new("no home directory found", !asked_for));
         };
         if !home.key_file().exists() {
             // Without an identity there are no peers. An error only if the user asked for peers or named a home.
-            let hint = || format!("no identity in {}: create one with `peerd setup`", home.path().display());
-            return if asked_for || named { Err(hint()) } else { Ok(None) };
+            let hint = format!("no identity in {}: create one with `peerd setup`", home.path().display());
+            return Err(NoPeers::new(hint, !asked_for && !named));
         }
         let identity = home.identity().map_err(|error| error.to_string())?;
-        let Some(found) = self.usable_peers(request, &home, &identity, asked_for).await? else {
-            return Ok(None);
-        };
+        let found = self.usable_peers(request, &home, &identity, asked_for).await?;
         if !asked_for && !cfg!(target_os = "linux") {
-            return Ok(None);
+            return Err(NoPeers::new("on this system, peers are used only with --network", true));
         }
-        let nobody_yet = found.targets.is_empty();
-        match self.options(request, &home, identity, found) {
-            Err(why) if nobody_yet && !asked_for => {
-                log::info!("peers cannot join: {why}");
-                Ok(None)
-            }
-            options => options.map(Some),
-        }
+        let is_expected = found.targets.is_empty() && !asked_for;
+        self.options(request, &home, identity, found).map_err(|why| NoPeers::new(why, is_expected))
     }
 
-    /// Finds out which peers can be used; `None` if the user does not expect any.
+    /// Finds out which peers can be used.
     async fn usable_peers(
         &mut self,
         request: &Request<'_>,
         home: &Home,
         identity: &Identity,
         asked_for: bool,
-    ) -> Result<Option<Found>, String> {
+    ) -> Result<Found, NoPeers> {
         let named = &request.settings.peer;
         let is_needed = named.is_empty() && (asked_for || request.settings.network_min_seconds == Some(0));
         let patience = if is_needed { NEEDED_DAEMON_TIMEOUT } else { DAEMON_TIMEOUT };
@@ -175,36 +189,38 @@ impl Network {
             for peer in named {
                 targets.push(named_peer(peer).await?);
             }
-            return Ok(Some(Found { targets, trusted: trusted(home)?, others_join: false }));
+            return Ok(Found { targets, trusted: trusted(home)?, others_join: false });
         }
         let peers = match asked {
             Ok(peers) => peers,
-            Err(DaemonUnavailable { not_running: true, .. }) if !asked_for => return Ok(None),
-            Err(DaemonUnavailable { reason, .. }) => return Err(reason),
+            Err(DaemonUnavailable { not_running, reason }) => {
+                return Err(NoPeers::new(reason, not_running && !asked_for));
+            }
         };
         let names = PeerNames::of(&peers);
-        self.unusable = peers.iter().filter_map(|peer| Some((names.name(peer), unusable(peer)?))).collect();
+        self.unusable = obstacles(&peers, &names);
         let targets: Vec<Target> =
             in_dialling_order(&peers).filter_map(|peer| Target::reported(peer, &names)).collect();
-        let reasons: Vec<String> =
-            self.unusable.iter().map(|(peer, reason)| format!("{peer}: {reason}")).collect();
+        let reasons: Vec<String> = peers
+            .iter()
+            .filter_map(|peer| Some(format!("{}: {}", names.name(peer), unusable(peer)?)))
+            .collect();
         let reasons = if reasons.is_empty() { String::new() } else { format!(": {}", reasons.join("; ")) };
         // A trusted peer that is away now may be back soon.
         let others_join = request.jobs > 0 && peers.iter().any(|peer| !peer.chain.is_empty());
         if targets.is_empty() && !others_join {
-            let why = || format!("no usable peers{reasons}");
-            return if asked_for { Err(why()) } else { Ok(None) };
+            return Err(NoPeers::new(format!("no usable peers{reasons}"), !asked_for));
         }
         // Nobody expects help from peers that are switched off.
         if targets.is_empty() && (asked_for || !reasons.is_empty()) {
             notice!("runner: no usable peers yet{reasons}; peers join the run as soon as they are usable");
         }
-        Ok(Some(Found { targets, trusted: Vec::new(), others_join }))
+        Ok(Found { targets, trusted: Vec::new(), others_join })
     }
 
     /// The options for a run on these peers.
     fn options(
-        &self,
+        &mut self,
         request: &Request<'_>,
         home: &Home,
         identity: Identity,
@@ -213,7 +229,11 @@ impl Network {
         let settings = request.settings;
         let inputs = request.tree.inputs().map_err(|bound| bound.to_string())?;
         let (engine, libraries) = engine(request.root, &inputs)?;
-        found.targets.truncate(affordable_peers(request.jobs, found.targets.len()));
+        let affordable = affordable_peers(request.jobs, found.targets.len()).min(found.targets.len());
+        self.unusable.extend(found.targets.drain(affordable..).map(|target| PeerNews {
+            peer: target.name,
+            part: PeerPart::Idle { reason: "the limit of open files allows no more peers".into() },
+        }));
         let at_once = !settings.peer.is_empty() || request.jobs == 0;
         let default = if at_once { 0 } else { DEFAULT_MIN_SECONDS };
         Ok(PeersOptions {
@@ -304,6 +324,24 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
 /// The reason why a peer that is present and trusted cannot be used. Absent peers are not worth a line in each run.
 fn unusable(peer: &PeerView) -> Option<String> {
     peer.obstacle.clone().filter(|_| peer.present && !peer.chain.is_empty())
+}
+
+/// Why machines cannot be used, for the run's events.
+fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
+    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty()).map(|peer| (peer, names.name(peer)));
+    let strangers = peers.iter().filter(|peer| peer.chain.is_empty() && peer.present && !peer.replaced);
+    // A stranger may take the name of a trusted peer.
+    let strangers =
+        strangers.map(|peer| (peer, format!("{} ({})", names.name(peer), peer.fingerprint.short())));
+    let news = |(peer, name): (&PeerView, String)| {
+        let part = match (unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
+            (Some(reason), ..) => PeerPart::Out { reason },
+            (None, obstacle, Some(remedy)) => PeerPart::Idle { reason: format!("{obstacle}: {remedy}") },
+            (None, obstacle, None) => PeerPart::Idle { reason: obstacle.clone() },
+        };
+        Some(PeerNews { peer: name, part })
+    };
+    trusted.chain(strangers.take(MOST_STRANGERS)).filter_map(news).collect()
 }
 
 /// A peer that was named on the command line.

@@ -17,6 +17,7 @@ pub struct Asked {
 /// Creates the header of a run of these tests.
 pub fn header(products: &Products, asked: Asked) -> RunHeader {
     RunHeader {
+        local_only: None,
         builds: products.descriptions().into_iter().map(|of| build(of, asked.rules)).collect(),
         rounds: rounds(products.repeats()),
         shuffle: products.shuffle(),

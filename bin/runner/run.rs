@@ -20,7 +20,7 @@ use crate::report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Reru
 use crate::runner::control::{ChangingInputs, Control, Flaky};
 use crate::runner::history::{self, History, cache_directory, programs};
 use crate::runner::jobs::{TooFewDescriptors, jobs};
-use crate::runner::network::{Network, Request, library_path};
+use crate::runner::network::{Network, NoPeers, Request, library_path};
 use crate::runner::recording::{self, EventLogs, TreeFacts};
 use crate::runner::settings::{Confirm, Settings};
 use crate::runner::signals::SignalWatch;
@@ -138,7 +138,6 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         let mut recording = run.logs.start(store, &mut files, &|| encoder(&run, &context, jobs))?;
         // After the reporters that write the files of failed tests, which the log names.
         reporters.extend(recording.writer.as_ref().map(LogWriter::reporter));
-        let options = RunOptions { explain: options.explain || recording.writer.is_some(), ..options };
         // Without a reader, a run that writes nothing else is of no use to anybody.
         let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;
         let signals = run.signals;
@@ -187,7 +186,7 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
 /// Looks for peers, and exchanges durations with this machine's daemon.
 async fn find_peers(request: &Request<'_>, history: Option<&History>) -> Result<Network, Error> {
     let network = Network::find(request).await;
-    if let Some(why) = &network.why_not {
+    if let Some(NoPeers { reason: why, is_expected: false }) = &network.why_not {
         if request.jobs == 0 {
             return Err(Error::Nowhere(why.clone()));
         }
@@ -244,7 +243,6 @@ fn options(
         timeout_fails: if control.until_fail { run.first } else { !tree.is_v8() },
         total_timeout: run.total_timeout,
         unsorted: settings.no_sorting || tree.shuffle().is_some(),
-        explain: settings.explain,
         history: run.history.as_ref().map(History::known),
         keys: reporters::keys(settings, special, run.verbose),
         viewer: special.no_capture.then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
@@ -254,7 +252,10 @@ fn options(
         trials: tree.trials(),
         peers: network.peers.clone(),
         unusable_peers: std::mem::take(&mut network.unusable),
-        header: std::mem::take(&mut run.header),
+        header: RunHeader {
+            local_only: network.why_not.take().map(|why| why.reason),
+            ..std::mem::take(&mut run.header)
+        },
     }
 }
 

@@ -75,7 +75,7 @@ pub enum EventKind {
     Pausing,
     /// A message for the user that is not about a verdict.
     Notice(String),
-    /// A test was given to an executor. Only with `--explain`.
+    /// A test was given to an executor. One event for each lease.
     Placed(Box<Placement>),
     /// A peer's part in the run changed. If the user should know at once, there is a [`Notice`](Self::Notice) as well.
     Peer(PeerNews),
@@ -101,6 +101,11 @@ pub enum PeerPart {
     Joined {
         /// Size of the packs that it was sent before it joined, in bytes.
         sent: u64,
+    },
+    /// It runs no tests for now, and the summary does not mention that: it is a stranger, off, busy or not needed.
+    Idle {
+        /// The reason; reads well after "NAME was not used: ".
+        reason: String,
     },
     /// It runs no tests, or no further tests.
     Out {

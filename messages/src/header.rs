@@ -19,6 +19,8 @@ pub struct RunHeader {
     pub forecast: Option<Forecast>,
     /// Messages about expectations without effect, with `--warn-unused`.
     pub unused_rules: Vec<String>,
+    /// Why all tests run on this machine, if no peer can be asked.
+    pub local_only: Option<String>,
 }
 
 /// One build under test.

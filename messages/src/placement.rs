@@ -12,6 +12,8 @@ use crate::case::CaseId;
 pub struct Placement {
     /// The test.
     pub test: CaseId,
+    /// How many tests were listed before it.
+    pub position: u32,
     /// The executor.
     pub place: Place,
     /// The number of the attempt, from 1.

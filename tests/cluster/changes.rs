@@ -129,7 +129,7 @@ async fn with_changed_helper(
     fixture.file(".hold", "");
     let (tree, cluster) = (open(&fixture, 60), cluster(2).await);
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    let options = RunOptions { confirm_failures: ConfirmFailures::All, explain: true, ..options };
+    let options = RunOptions { confirm_failures: ConfirmFailures::All, ..options };
     let files = Rc::clone(&fixture);
     let ran = Ran::watched(options, &tree, move |event, _| {
         if when(event) && files.path(".hold").exists() {
@@ -180,7 +180,7 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     }
     let (tree, cluster, hold) = (open(&fixture, 60), cluster(2).await, fixture.path(".hold"));
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    let options = RunOptions { confirm_failures: ConfirmFailures::All, explain: true, ..options };
+    let options = RunOptions { confirm_failures: ConfirmFailures::All, ..options };
     let ran = Ran::watched(options, &tree, move |event, _| {
         if matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. })) {
             let _ = fs::remove_file(&hold);

@@ -71,7 +71,6 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         timeout_fails: false,
         total_timeout: None,
         unsorted: false,
-        explain: false,
         history: None,
         reaper: None,
         trials: Vec::new(),

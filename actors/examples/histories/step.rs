@@ -101,7 +101,9 @@ impl Step {
             ))
             | Self::Link(_, News::Status(_))
             | Self::Proxy(_, proxy::Input::Made(_))
-            | Self::Aggregator(AggregatorMsg::Event(EventKind::Started { .. })) => return None,
+            | Self::Aggregator(AggregatorMsg::Event(EventKind::Started { .. } | EventKind::Placed(_))) => {
+                return None;
+            }
             Self::Fault(Fault { kind, machine, other, lasts }) => {
                 format!("FAULT {kind:?} on m{machine} (other: m{other}) for {} ms", lasts / MILLI)
             }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext};
-use flotilla_messages::{Cases, EventKind, PeerNews, PeerPart, Place, RunHeader, Summary};
+use flotilla_messages::{Cases, EventKind, Place, RunHeader, Summary};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -95,8 +95,7 @@ pub async fn drive(
 
     let header = std::mem::take(&mut options.header);
     let (scheduler, aggregator) = start_actors(&options, header, Arc::clone(&cases), reporters, &events)?;
-    for (peer, reason) in options.unusable_peers.drain(..) {
-        let news = PeerNews { peer, part: PeerPart::Out { reason } };
+    for news in options.unusable_peers.drain(..) {
         aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
     }
     let watch = start_watch(&options, &cases, &scheduler, &aggregator)?;
@@ -264,8 +263,7 @@ fn start_actors(
         let scheduler = Scheduler::new(cases, recipient, watch)
             .with_policy(options.confirm_failures, options.reruns, limit, history)
             .with_infra_retries(options.peers.as_ref().map_or(INFRA_RETRIES, |peers| peers.infra_retries))
-            .unsorted(options.unsorted)
-            .explaining(options.explain);
+            .unsorted(options.unsorted);
         listing = scheduler.list(context.address().recipient());
         scheduler
     });

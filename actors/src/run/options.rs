@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::packet::Engine;
-use flotilla_messages::{Fingerprint, RunHeader, Trial};
+use flotilla_messages::{Fingerprint, PeerNews, RunHeader, Trial};
 
 use crate::content::inputs::Selection;
 use crate::execution::pool::Permits;
@@ -61,8 +61,6 @@ pub struct RunOptions {
     pub total_timeout: Option<Duration>,
     /// True if tests start in the order in which they are found, rather than the longest first.
     pub unsorted: bool,
-    /// Whether to report each placement, as [`EventKind::Placed`](flotilla_messages::EventKind::Placed).
-    pub explain: bool,
     /// The known durations of the tests.
     pub history: Option<DurationEstimates>,
     /// The command that starts the [reaper](crate::execution::reaper); the run's id is appended. Without one, the tests
@@ -81,8 +79,8 @@ pub struct RunOptions {
     pub watch: WatchOptions,
     /// The peers that may run tests as well.
     pub peers: Option<PeersOptions>,
-    /// Known peers that cannot be used: name and reason. Only for the reports.
-    pub unusable_peers: Vec<(String, String)>,
+    /// Known peers that cannot be used, with the reasons. Only for the reports.
+    pub unusable_peers: Vec<PeerNews>,
     /// The header of the reports.
     pub header: RunHeader,
 }

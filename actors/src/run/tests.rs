@@ -37,7 +37,6 @@ fn options() -> RunOptions {
         timeout_fails: false,
         total_timeout: None,
         unsorted: false,
-        explain: false,
         history: None,
         reaper: None,
         trials: Vec::new(),
@@ -122,12 +121,10 @@ fn an_empty_run_ends_at_once() {
 #[test]
 fn the_header_comes_first_and_then_what_is_known_of_unusable_peers() {
     let header = RunHeader { unused_rules: vec!["a rule".into()], ..RunHeader::default() };
-    let unusable = vec![("bob".to_owned(), "it is gone".to_owned())];
-    let options = RunOptions { header: header.clone(), unusable_peers: unusable, ..options() };
+    let bob = PeerNews { peer: "bob".into(), part: PeerPart::Out { reason: "it is gone".into() } };
+    let options = RunOptions { header: header.clone(), unusable_peers: vec![bob.clone()], ..options() };
     let (_, incoming) = run_quietly(options, Fake::scripts(1, ""));
-    let out = PeerPart::Out { reason: "it is gone".into() };
-    let peer = EventKind::Peer(PeerNews { peer: "bob".into(), part: out });
-    assert_eq!(incoming[..2], [EventKind::RunStarted(Box::new(header)), peer]);
+    assert_eq!(incoming[..2], [EventKind::RunStarted(Box::new(header)), EventKind::Peer(bob)]);
     let Some(EventKind::RunFinished(end)) = incoming.last() else { panic!("{incoming:?}") };
     assert_eq!(end.peers["bob"].out.as_deref(), Some("it is gone"));
 }

@@ -81,7 +81,6 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         timeout_fails: false,
         total_timeout: None,
         unsorted: false,
-        explain: false,
         history: None,
         reaper,
         trials: Vec::new(),

@@ -22,6 +22,8 @@ forms! {
         /// `confirmation`.
         cause: Word,
     } optional {
+        /// How many tests were listed before it.
+        position: u32,
         /// The peer that gets it.
         peer: Option<String>,
         /// With `next` and `share`, its estimated duration.
@@ -74,7 +76,7 @@ forms! {
     struct PeerForm {
         /// Its name.
         peer: String,
-        /// `asked`, `joined` or `out`.
+        /// `idle` (not used for now), `asked`, `joined` or `out`.
         part: Word,
     } optional {
         /// With `joined`, the size of what it was sent.
@@ -92,10 +94,17 @@ forms! {
 
 impl PlacedForm {
     /// Converts the placement of the test with this name.
-    pub fn new(Placement { test, place, attempt, why }: Placement, name: TestName) -> Self {
+    pub fn new(Placement { test, position, place, attempt, why }: Placement, name: TestName) -> Self {
         let (key, test, peer) = (test.into(), name.into(), peer_of(place));
-        let of =
-            |cause: &'static str| Self { key, test, attempt, cause: cause.into(), peer, ..Self::default() };
+        let of = |cause: &'static str| Self {
+            key,
+            test,
+            position,
+            attempt,
+            cause: cause.into(),
+            peer,
+            ..Self::default()
+        };
         match why {
             Why::Next { expected } => Self { estimate_ns: expected.map(nanos), ..of("next") },
             Why::Share { expected } => Self { estimate_ns: expected.map(nanos), ..of("share") },
@@ -130,7 +139,13 @@ impl PlacedForm {
             "confirmation" => Why::Confirmation { peer: from.to_string() },
             _ => return None,
         };
-        Some(Placement { test: self.key.into(), place: place_of(self.peer), attempt: self.attempt, why })
+        Some(Placement {
+            test: self.key.into(),
+            position: self.position,
+            place: place_of(self.peer),
+            attempt: self.attempt,
+            why,
+        })
     }
 }
 
@@ -153,6 +168,7 @@ impl From<PeerNews> for PeerForm {
         match part {
             PeerPart::Asked => of("asked"),
             PeerPart::Joined { sent } => Self { sent_bytes: sent, ..of("joined") },
+            PeerPart::Idle { reason } => Self { reason, ..of("idle") },
             PeerPart::Out { reason } => Self { reason, ..of("out") },
         }
     }
@@ -164,6 +180,7 @@ impl PeerForm {
         let part = match &*self.part {
             "asked" => PeerPart::Asked,
             "joined" => PeerPart::Joined { sent: bounded(self.sent_bytes) },
+            "idle" => PeerPart::Idle { reason: self.reason },
             "out" => PeerPart::Out { reason: self.reason },
             _ => return None,
         };

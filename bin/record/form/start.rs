@@ -35,6 +35,8 @@ forms! {
         forecast: Option<ForecastForm>,
         /// What `--warn-unused` found.
         unused_rules: Vec<String>,
+        /// Why all tests run on its machine, if no peer can be asked.
+        local_only: Option<String>,
     }
 
     /// How and where a run was started.
@@ -145,25 +147,35 @@ forms! {
 impl StartForm {
     /// Converts the header of a run.
     pub fn new(run: RunInfo, header: RunHeader) -> Self {
-        let RunHeader { builds, rounds, shuffle, forecast, unused_rules } = header;
+        let RunHeader { builds, rounds, shuffle, forecast, unused_rules, local_only } = header;
         let rounds = rounds.map(|Rounds { count, seeds }| RoundsForm { seeds, count });
         let forecast =
             forecast.map(|Forecast { total, skipped, unrunnable, pass, fail, may_crash, either }| {
                 ForecastForm { total, skipped, unrunnable, pass, fail, may_crash, either }
             });
-        Self { format: FORMAT, run, builds: each(builds), rounds, shuffle, forecast, unused_rules }
+        Self {
+            format: FORMAT,
+            run,
+            builds: each(builds),
+            rounds,
+            shuffle,
+            forecast,
+            unused_rules,
+            local_only,
+        }
     }
 }
 
 impl From<StartForm> for RunHeader {
     fn from(form: StartForm) -> Self {
-        let StartForm { format: _, run: _, builds, rounds, shuffle, forecast, unused_rules } = form;
+        let StartForm { format: _, run: _, builds, rounds, shuffle, forecast, unused_rules, local_only } =
+            form;
         let rounds = rounds.map(|RoundsForm { count, seeds }| Rounds { count, seeds });
         let forecast =
             forecast.map(|ForecastForm { total, skipped, unrunnable, pass, fail, may_crash, either }| {
                 Forecast { total, skipped, unrunnable, pass, fail, may_crash, either }
             });
-        Self { builds: each(builds), rounds, shuffle, forecast, unused_rules }
+        Self { builds: each(builds), rounds, shuffle, forecast, unused_rules, local_only }
     }
 }
 

@@ -197,14 +197,16 @@ impl Progress {
     }
 
     fn peer(&mut self, PeerNews { peer, part }: &PeerNews) {
-        let share = self.peers.entry(peer.clone()).or_default();
+        let share = self.peers.entry(peer.clone());
         match part {
-            PeerPart::Asked => share.asked = true,
+            PeerPart::Idle { .. } => {}
+            PeerPart::Asked => share.or_default().asked = true,
             PeerPart::Joined { sent } => {
+                let share = share.or_default();
                 // The peer may have returned after it was out.
                 (share.sent, share.out) = (Some(share.sent.unwrap_or_default() + *sent), None);
             }
-            PeerPart::Out { reason } => share.out = Some(reason.clone()),
+            PeerPart::Out { reason } => share.or_default().out = Some(reason.clone()),
         }
     }
 }

@@ -13,7 +13,7 @@ use flotilla_messages::Cases;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{EventKind, Fingerprint, PeerNews};
+use flotilla_messages::{EventKind, Fingerprint, PeerNews, PeerPart};
 
 use super::core::{Core, Effect, Input};
 use crate::content::inputs::{ScanError, StatCache, Tree, scan};
@@ -35,6 +35,8 @@ use crate::trust::TrustedKeys;
 const LAST_WORDS: Duration = Duration::from_secs(1);
 /// The interval at which the scheduler is asked whether it wants more peers.
 const DEMAND_EVERY: Duration = Duration::from_millis(200);
+/// Why a peer is not used until it is dialled.
+const UNNEEDED: &str = "there was too little work for it";
 
 /// The peers of one run.
 pub(in crate::run) struct Peers {
@@ -142,11 +144,23 @@ impl Peers {
         }
     }
 
+    /// Records why a peer runs no tests for now.
+    fn idle(&self, peer: &str, reason: &str) {
+        let news = PeerNews { peer: peer.to_owned(), part: PeerPart::Idle { reason: reason.to_owned() } };
+        self.aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
+    }
+
+    /// The same for all peers, as long as none is dialled.
+    fn all_idle(&self, reason: &str) {
+        self.options.peers.iter().for_each(|peer| self.idle(&peer.name, reason));
+    }
+
     /// Finds the inputs, on a thread that the run's end does not wait for.
     fn scan(&mut self, context: &mut Context<Self>) {
         if self.over || std::mem::replace(&mut self.scanned, true) {
             return;
         }
+        self.all_idle("the inputs for peers were still being read");
         let (selection, cache, own) =
             (self.options.inputs.clone(), self.options.cache.clone(), context.address());
         let watch = Arc::clone(&self.watch);
@@ -214,6 +228,7 @@ impl Peers {
             askers: RefCell::default(),
         });
         self.job = Some(job);
+        self.all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
         self.follow_demand(context);
@@ -236,6 +251,11 @@ impl Peers {
     }
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
+        match &input {
+            Input::Unusable(why) => self.all_idle(why),
+            Input::Usable(target) if !self.core.knows(target.key) => self.idle(&target.name, UNNEEDED),
+            _ => {}
+        }
         let mut effects = std::mem::take(&mut self.effects);
         self.core.handle(reactor_now(), input, &mut effects);
         for effect in effects.drain(..) {
@@ -299,6 +319,10 @@ impl Actor for Peers {
         if self.options.after.is_zero() {
             self.begin(context);
         } else {
+            let seconds = self.options.after.as_secs();
+            self.all_idle(&format!(
+                "the run was too short: peers are asked after {seconds} s (--network-min-seconds)"
+            ));
             context.run_later(self.options.after, Self::begin);
         }
     }
@@ -349,6 +373,9 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEvent::Notice { text, .. } => {
                 self.handle(Input::Answers(peer), context);
                 let Some(name) = self.core.name(peer) else { return };
+                if !self.core.is_here(peer) {
+                    self.idle(name, &format!("it {text}"));
+                }
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name} {text}")));
             }
             ProxyEvent::JobDied { .. } => self.handle(Input::JobDied(peer), context),

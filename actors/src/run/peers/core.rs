@@ -288,9 +288,9 @@ impl Core {
             Input::Waits { peer, ahead } => {
                 self.answering.insert(peer);
                 if let Some(peer) = self.peers.get(peer) {
-                    let text =
-                        format!("{} is busy with other clients: {ahead} ahead of this run", peer.target.name);
-                    effects.push(Effect::Notice(text));
+                    let busy = format!("busy with other clients: {ahead} ahead of this run");
+                    effects.push(Effect::Notice(format!("{} is {busy}", peer.target.name)));
+                    effects.push(idle(&peer.target.name, format!("it was {busy}")));
                 }
             }
             Input::Over { peer, key, reason, joined, again } => {
@@ -327,6 +327,11 @@ impl Core {
     /// Returns the peer's name.
     pub fn name(&self, peer: usize) -> Option<&str> {
         self.peers.get(peer).map(|peer| peer.target.name.as_str())
+    }
+
+    /// Whether the peer has joined, and not left since.
+    pub fn is_here(&self, peer: usize) -> bool {
+        self.peers.get(peer).is_some_and(|peer| matches!(peer.state, PeerState::Here(_)))
     }
 
     /// Whether a peer with this key belongs to the run.
@@ -455,6 +460,8 @@ impl Core {
             if joined {
                 peer.left = Some((now, reason.clone()));
                 effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
+            } else if !peer.known {
+                effects.push(idle(&name, reason));
             }
             effects.push(Effect::Pause { peer: number, pause });
             return;
@@ -488,6 +495,7 @@ impl Core {
                 }
                 PeerState::Reserve | PeerState::Pausing if peer.target.key == Some(key) => {
                     peer.state = PeerState::GivenUp;
+                    effects.push(idle(&peer.target.name, reason.to_owned()));
                 }
                 PeerState::Reserve | PeerState::Pausing | PeerState::GivenUp | PeerState::Dismissed => {}
             }
@@ -513,6 +521,10 @@ impl Core {
             effects.push(Effect::NoneLeft { reason: format!("no usable peers: {reasons}") });
         }
     }
+}
+
+fn idle(peer: &str, reason: String) -> Effect {
+    Effect::Part { peer: peer.to_owned(), part: PeerPart::Idle { reason } }
 }
 
 /// Returns the pause after this many dials.

@@ -253,7 +253,10 @@ fn a_key_that_lost_its_trust_is_not_dialled_again() {
     let distrust = Effect::Distrust { peer: 0, key: KEY, reason: "revoked".into() };
     assert_eq!(World::new(true, None).handle(distrusted()), [distrust]);
     world.over(Some(KEY), false, true);
-    assert!(matches!(world.handle(distrusted())[..], [Effect::NoneLeft { .. }]));
+    assert!(matches!(
+        world.handle(distrusted())[..],
+        [Effect::Part { part: PeerPart::Idle { .. }, .. }, Effect::NoneLeft { .. }]
+    ));
     assert_eq!(world.handle(Input::PauseOver(0)), []);
 }
 

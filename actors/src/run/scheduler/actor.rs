@@ -141,13 +141,6 @@ impl Scheduler {
         self
     }
 
-    /// Sets whether each placement is explained. Call it before the actor starts, and after [`Scheduler::with_policy`].
-    #[must_use]
-    pub fn explaining(mut self, explain: bool) -> Self {
-        self.core.explain(explain);
-        self
-    }
-
     /// Starts to find tests, on a thread that reports to `scheduler`, this actor's address.
     ///
     /// # Errors

@@ -79,7 +79,7 @@ impl Default for Core {
 }
 
 impl Core {
-    /// Creates a scheduler for a new run, without reruns, failure limit or explanations.
+    /// Creates a scheduler for a new run, without reruns or a failure limit.
     pub fn new(confirm_failures: ConfirmFailures, history: Box<dyn History>) -> Self {
         Self {
             history,
@@ -343,8 +343,7 @@ impl Core {
                 if self.ending.has_begun() => {}
             // The executor returned the test without being asked. It still has to run.
             LeaseResult::Withdrawn if alone => {
-                let executors = &self.executors;
-                let why = || taken_back(executors.place(executor), "it returned the test");
+                let why = taken_back(self.executors.place(executor), "it returned the test");
                 self.explanations.set_reason(leased.index, why);
                 self.put_back(&leased);
             }

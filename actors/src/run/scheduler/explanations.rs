@@ -1,4 +1,4 @@
-//! Why each test went where it did, recorded only with `--explain`.
+//! Why each test went where it did.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,9 @@ use flotilla_messages::{EventKind, Place, Placement, Why};
 use super::effect::Effect;
 use super::table::Index;
 
-/// The reasons for placements. Empty, and without cost, unless explanations are wanted.
+/// The reasons for placements.
 #[derive(Default)]
 pub(super) struct Explanations {
-    kept: Option<Reasons>,
-}
-
-#[derive(Default)]
-struct Reasons {
     /// Why tests wait for another lease; removed once they have it.
     waiting: BTreeMap<Index, Why>,
     /// The placements since the last input.
@@ -24,48 +19,33 @@ struct Reasons {
 }
 
 impl Explanations {
-    pub(super) fn new(wanted: bool) -> Self {
-        Self { kept: wanted.then(Reasons::default) }
-    }
-
-    pub(super) fn are_wanted(&self) -> bool {
-        self.kept.is_some()
-    }
-
     /// Records why this test will be leased once more.
-    pub(super) fn set_reason(&mut self, index: Index, why: impl FnOnce() -> Why) {
-        if let Some(kept) = &mut self.kept {
-            kept.waiting.insert(index, why());
-        }
+    pub(super) fn set_reason(&mut self, index: Index, why: Why) {
+        self.waiting.insert(index, why);
     }
 
     /// Returns why this test waits for another lease, if it had one before.
     pub(super) fn waiting(&self, index: Index) -> Option<&Why> {
-        self.kept.as_ref()?.waiting.get(&index)
+        self.waiting.get(&index)
     }
 
     pub(super) fn set_near_the_end(&mut self, near: bool) {
-        if let Some(kept) = &mut self.kept {
-            kept.near_the_end = near;
-        }
+        self.near_the_end = near;
     }
 
     pub(super) fn is_near_the_end(&self) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.near_the_end)
+        self.near_the_end
     }
 
-    /// Records that this test was leased.
-    pub(super) fn placed(&mut self, index: Index, placement: Placement) {
-        if let Some(kept) = &mut self.kept {
-            kept.waiting.remove(&index);
-            kept.placed.push(placement);
-        }
+    /// Records that a test was leased.
+    pub(super) fn placed(&mut self, placement: Placement) {
+        self.waiting.remove(&placement.position);
+        self.placed.push(placement);
     }
 
     /// Takes out the placements since the last call, as events.
     pub(super) fn take_placements(&mut self) -> impl Iterator<Item = Effect> + use<'_> {
-        let placed = self.kept.iter_mut().flat_map(|kept| kept.placed.drain(..));
-        placed.map(|placement| Effect::event(EventKind::Placed(Box::new(placement))))
+        self.placed.drain(..).map(|placement| Effect::event(EventKind::Placed(Box::new(placement))))
     }
 }
 

@@ -126,7 +126,7 @@ impl Core {
                 continue;
             }
             let lease = self.lease(now, id, index);
-            self.placed(lease, Core::why_next);
+            self.placed(lease, self.why_next(index));
         }
     }
 
@@ -157,7 +157,7 @@ impl Core {
         let Some(index) = self.confirmations.next(may) else { return false };
         let lease = self.lease(now, id, index);
         let peer = self.confirmations.leased(index, lease);
-        self.placed(lease, |_, _| Why::Confirmation { peer });
+        self.placed(lease, Why::Confirmation { peer });
         true
     }
 

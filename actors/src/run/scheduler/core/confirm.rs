@@ -166,7 +166,7 @@ impl Core {
                 if self.reruns.has(leased.index) {
                     self.end_reruns_of(leased.index, effects);
                 } else if alone && !self.ending.has_begun() {
-                    let why = || taken_back(Place::Peer(peer.clone()), "it gets no more tests");
+                    let why = taken_back(Place::Peer(peer.clone()), "it gets no more tests");
                     self.explanations.set_reason(leased.index, why);
                     self.put_back(&leased);
                 }

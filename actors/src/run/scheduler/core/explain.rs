@@ -6,29 +6,19 @@ use flotilla_messages::{Placement, Why};
 
 use super::Core;
 use crate::execution::executor::LeaseId;
-use crate::run::scheduler::explanations::Explanations;
 use crate::run::scheduler::table::Index;
 
 impl Core {
-    /// Sets whether [`EventKind::Placed`](flotilla_messages::EventKind::Placed) reports each placement from now on.
-    pub fn explain(&mut self, explain: bool) {
-        self.explanations = Explanations::new(explain);
-    }
-
-    /// Records the placement of a new lease, if placements are explained.
-    pub(super) fn placed(&mut self, lease: LeaseId, why: impl FnOnce(&Self, Index) -> Why) {
-        if !self.explanations.are_wanted() {
-            return;
-        }
+    /// Records the placement of a new lease.
+    pub(super) fn placed(&mut self, lease: LeaseId, why: Why) {
         let Some(leased) = self.leases.get(lease) else { return };
-        let index = leased.index;
-        let placement = Placement {
-            test: self.table.id(index),
+        self.explanations.placed(Placement {
+            test: self.table.id(leased.index),
+            position: leased.index,
             place: self.executors.place(leased.executor),
             attempt: leased.attempt,
-            why: why(self, index),
-        };
-        self.explanations.placed(index, placement);
+            why,
+        });
     }
 
     /// Returns why a waiting test was chosen as the next one.

@@ -38,9 +38,8 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(explain: bool) -> Self {
-        let mut core = Core::new(ConfirmFailures::Auto, Box::new(Numbers));
-        core.explain(explain);
+    fn new() -> Self {
+        let core = Core::new(ConfirmFailures::Auto, Box::new(Numbers));
         Self { core, now: Instant::now(), leases: Vec::new(), placed: Vec::new(), effects: Vec::new() }
     }
 
@@ -122,11 +121,12 @@ fn tests(placed: &[Placement]) -> Vec<u64> {
 
 #[test]
 fn the_longest_come_first_and_are_said_to_be() {
-    let mut bench = Bench::new(true);
+    let mut bench = Bench::new();
     bench.join(HERE, Place::Local, 2);
     // First there are plenty of tests, and later few.
     let placed = bench.found(&[20, 3000, 40, 900, 0, 10, 11, 12, 13]);
     assert_eq!(tests(&placed), [3000, 900]);
+    assert_eq!((placed[0].position, placed[1].position), (1, 3));
     let Why::Next { expected: Some(expected) } = placed[0].why else { panic!("{placed:?}") };
     assert!((2.5..3.5).contains(&expected.as_secs_f64()), "{expected:?}");
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 1));
@@ -139,7 +139,7 @@ fn the_longest_come_first_and_are_said_to_be() {
 
 #[test]
 fn lost_unable_and_unconfirmed_leases_are_explained() {
-    let mut bench = Bench::new(true);
+    let mut bench = Bench::new();
     bench.join(HERE, Place::Local, 0);
     bench.join(BOB, bob(), 1);
     bench.found(&[1]);
@@ -148,7 +148,7 @@ fn lost_unable_and_unconfirmed_leases_are_explained() {
     assert_eq!(placed[0].why, Why::Lost { at: bob(), reason: "its link is cut".into() });
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
 
-    let mut bench = Bench::new(true);
+    let mut bench = Bench::new();
     bench.join(BOB, bob(), 1);
     bench.found(&[1]);
     let (executor, lease) = bench.leases[0];
@@ -157,7 +157,7 @@ fn lost_unable_and_unconfirmed_leases_are_explained() {
     let placed = bench.join(HERE, Place::Local, 1);
     assert_eq!(placed[0].why, Why::Unable { reasons: vec!["bob: its disk is full".into()] });
 
-    let mut bench = Bench::new(true);
+    let mut bench = Bench::new();
     bench.join(BOB, bob(), 1);
     bench.found(&[1]);
     bench.join(HERE, Place::Local, 1);
@@ -168,7 +168,7 @@ fn lost_unable_and_unconfirmed_leases_are_explained() {
 
 #[test]
 fn taken_back_and_duplicated_leases_are_explained() {
-    let mut bench = Bench::new(true);
+    let mut bench = Bench::new();
     bench.join(BOB, bob(), 4);
     bench.found(&[1, 2]);
     bench.input(Input::AllFound);
@@ -184,7 +184,7 @@ fn taken_back_and_duplicated_leases_are_explained() {
     let late = bench.input(Input::Tick);
     assert_eq!(late[0].why, Why::Late { at: bob(), since: Duration::from_secs(60) });
 
-    let mut bench = Bench::new(true);
+    let mut bench = Bench::new();
     bench.join(BOB, bob(), 9);
     bench.found(&[1000, 1000, 1000, 1000, 1000, 1000, 1000, 1000, 1000]);
     bench.input(Input::AllFound);
@@ -195,18 +195,8 @@ fn taken_back_and_duplicated_leases_are_explained() {
 }
 
 #[test]
-fn nothing_is_reported_or_kept_unless_requested() {
-    let mut bench = Bench::new(false);
-    bench.join(BOB, bob(), 2);
-    bench.found(&[1, 2, 3]);
-    bench.input(Input::from_executor(BOB, ExecutorEventKind::Lost { reason: "gone".into() }));
-    bench.join(HERE, Place::Local, 1);
-    assert!(bench.placed.is_empty() && !bench.core.explanations.are_wanted());
-}
-
-#[test]
 fn times_are_what_was_seen_here_and_what_a_peer_says() {
-    let mut bench = Bench::new(false);
+    let mut bench = Bench::new();
     bench.join(HERE, Place::Local, 1);
     bench.found(&[1, 2, 3]);
     bench.pass(30);
@@ -216,7 +206,7 @@ fn times_are_what_was_seen_here_and_what_a_peer_says() {
     let ms = Duration::from_millis;
     assert_eq!(bench.times(), Times { queued: ms(30), transfer: ms(0) });
 
-    let mut bench = Bench::new(false);
+    let mut bench = Bench::new();
     bench.join(BOB, bob(), 1);
     bench.found(&[1, 2]);
     for said in [ms(20), ms(1_000_000)] {
@@ -239,7 +229,7 @@ proptest! {
     /// Each lease is explained once, with its test and attempt.
     #[test]
     fn every_lease_is_explained(steps in prop::collection::vec((0..6_u8, 0..50_usize), 1..120)) {
-        let mut bench = Bench::new(true);
+        let mut bench = Bench::new();
         bench.join(HERE, Place::Local, 3);
         bench.join(BOB, bob(), 6);
         bench.found(&(1..40).collect::<Vec<_>>());

@@ -53,7 +53,7 @@ fn a_test_that_waits_at_a_busy_executor_moves_once_it_was_given_back() {
     assert_eq!(at(&mut core, begun, 5, here), [withdraw], "it may be starting there");
     let effects = at(&mut core, begun, 6, given_back(BOB, 2));
     assert!(
-        matches!(&effects[..], [Effect::Assign { executor: HERE, leases }] if leases[0].test == CaseId(2))
+        matches!(&effects[..], [Effect::Tell(AggregatorMsg::Event(EventKind::Placed(_))), Effect::Assign { executor: HERE, leases }] if leases[0].test == CaseId(2))
     );
     assert_eq!(leases(&effects), [(3, 2, 1)]);
 }

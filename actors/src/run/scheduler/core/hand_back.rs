@@ -22,8 +22,7 @@ impl Core {
         if !self.withdraw(lease) {
             return None;
         }
-        let executors = &self.executors;
-        self.explanations.set_reason(index, || why(executors.place(executor)));
+        self.explanations.set_reason(index, why(self.executors.place(executor)));
         if let Some(attempt) = begun {
             self.leases.count_attempt(index, attempt);
         }

@@ -39,8 +39,7 @@ impl Core {
         for lease in self.movable(executor, self.leases.last()).into_iter().rev().take(most) {
             let Some(&Leased { index, .. }) = self.leases.get(lease) else { continue };
             if self.withdraw(lease) && !self.ending.has_begun() {
-                let executors = &self.executors;
-                self.explanations.set_reason(index, || taken_back(executors.place(executor), why));
+                self.explanations.set_reason(index, taken_back(self.executors.place(executor), why));
                 self.table.put_back(index);
             }
         }
@@ -83,7 +82,7 @@ impl Core {
                 self.reruns.put_back(index);
             } else if alone && !self.ending.has_begun() && !self.give_up_suspect(index, effects) {
                 moved += 1;
-                let why = || Why::Lost { at: gone.place.clone(), reason: reason.to_owned() };
+                let why = Why::Lost { at: gone.place.clone(), reason: reason.to_owned() };
                 self.explanations.set_reason(index, why);
                 self.put_back(&leased);
             }

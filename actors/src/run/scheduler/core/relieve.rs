@@ -102,7 +102,7 @@ impl Core {
             }
         } else if self.may_run(thief, index) && self.withdraw(lease) {
             let lease = self.lease(now, thief, index);
-            self.placed(lease, |core, _| Why::TakenOver { from: core.executors.place(victim) });
+            self.placed(lease, Why::TakenOver { from: self.executors.place(victim) });
         }
     }
 
@@ -139,14 +139,13 @@ impl Core {
             }
             self.leases.count_attempt(index, attempt);
             let copy = self.lease(now, id, index);
-            self.placed(copy, |core, _| {
-                let at = core.executors.place(at);
-                if begun {
-                    Why::Late { at, since: now.saturating_duration_since(since) }
-                } else {
-                    taken_back(at, "it did not start the test in time")
-                }
-            });
+            let at = self.executors.place(at);
+            let why = if begun {
+                Why::Late { at, since: now.saturating_duration_since(since) }
+            } else {
+                taken_back(at, "it did not start the test in time")
+            };
+            self.placed(copy, why);
             self.leases.add_copy(index, begun.then_some(lease), copy);
         }
     }

@@ -105,7 +105,7 @@ impl Core {
         let Some(index) = next else { return false };
         let lease = self.lease(now, id, index);
         self.reruns.leased(index, lease);
-        self.placed(lease, |_, _| Why::Rerun);
+        self.placed(lease, Why::Rerun);
         true
     }
 

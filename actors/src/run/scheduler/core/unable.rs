@@ -72,9 +72,8 @@ impl Core {
         self.leases.count_attempt(leased.index, leased.attempt);
         self.refusals.add(leased.index, leased.executor, format!("{peer}: {reason}"));
         if alone {
-            let refusals = &self.refusals;
-            let reasons = || refusals.reasons(leased.index).map(|(_, reason)| reason.to_owned()).collect();
-            self.explanations.set_reason(leased.index, || Why::Unable { reasons: reasons() });
+            let reasons = self.refusals.reasons(leased.index).map(|(_, reason)| reason.to_owned()).collect();
+            self.explanations.set_reason(leased.index, Why::Unable { reasons });
             self.refusals.wait(leased.index);
         }
     }
