@@ -29,6 +29,7 @@ mod v8;
 
 pub use files::select::Unmatched;
 pub use kind::{Bound, Labels, Missing};
+pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, ReadError};
 pub use kit::facts::{ChangedFiles, FilterFacts};
 pub use kit::options::{Filter, Framework, Listings, Options, Shell};
@@ -39,6 +40,7 @@ pub use plan::instances::Listed;
 pub use plan::kinds::has_suite;
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart};
 pub use plan::products::{Products, ProductsError};
+pub use plan::provenance::{GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance};
 pub use plan::repeats::Repeats;
 pub use plan::tree::{Tree, find_root};
 pub use plan::wanted::Wanted;

@@ -9,11 +9,12 @@ use flotilla_messages::{Arg, Checks, ExitRule, Expectation, Judge, Program, Test
 
 use super::config::CustomKind;
 use super::custom_test::{CustomTest, RUN_DISABLED, is_disabled};
+use super::opening::FILE;
 use super::places::{SuitePlaces, no_value_message};
 use super::suite::CustomSuite;
 use super::template::{Hole, Values};
 use crate::expectations::Outcomes;
-use crate::kind::{CaseContext, PreparedTest, Source, TERM_GRACE, TestFlags, TestKey};
+use crate::kind::{CaseContext, OwnFlags, PreparedTest, Source, TERM_GRACE, TestFlags, TestKey};
 use crate::syntax::frontmatter::{self, Quirks};
 use crate::syntax::read::{read, regular};
 
@@ -160,6 +161,14 @@ impl CustomPrepared {
 }
 
 impl PreparedTest for CustomPrepared {
+    fn own_flags(&self) -> OwnFlags {
+        OwnFlags {
+            build: Vec::new(),
+            written: [self.source_flags.as_slice(), &self.suite.config.flags].concat(),
+            suite_file: self.suite.dir.path().join(FILE),
+        }
+    }
+
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
         let suite = &self.suite;
         let config = &suite.config;

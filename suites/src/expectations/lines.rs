@@ -78,7 +78,15 @@ fn close(file: &mut StatusFile, rules: &mut Vec<(String, Rule, usize)>, conditio
     for (name, mut rule, line) in rules.drain(..) {
         rule.sources = vec![file.sources.len()];
         let (condition, outcomes) = (condition.to_owned(), rule.outcomes);
-        file.sources.push(SourceRule { rule: name.clone(), condition, line, outcomes, unknown: None });
+        file.sources.push(SourceRule {
+            rule: name.clone(),
+            condition,
+            inner_conditions: Vec::new(),
+            line,
+            outcomes,
+            flags: Vec::new(),
+            unknown: None,
+        });
         file.always.add(&name, rule, |a, b| a | b);
     }
 }

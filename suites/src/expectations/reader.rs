@@ -43,6 +43,8 @@ struct Section<'a> {
 struct Parsed {
     /// The words and flags that the rule sets.
     rule: Rule,
+    /// The conditions among its outcomes that hold.
+    held: Vec<String>,
     /// The words that it may set in addition; `unknown` has the reason for the doubt.
     may: Rule,
     unknown: Option<String>,
@@ -173,14 +175,14 @@ impl Reader<'_> {
             let line = self.lines.of(key.at);
             match &section.unknown {
                 None => {
-                    self.add(text, parsed.rule, section, line, None);
+                    self.add(text, parsed.rule, section, parsed.held, line, None);
                     if parsed.unknown.is_some() {
-                        self.add(text, parsed.may, section, line, parsed.unknown);
+                        self.add(text, parsed.may, section, Vec::new(), line, parsed.unknown);
                     }
                 }
                 Some(unknown) => {
                     parsed.rule.outcomes |= parsed.may.outcomes;
-                    self.add(text, parsed.rule, section, line, Some(unknown.clone()));
+                    self.add(text, parsed.rule, section, parsed.held, line, Some(unknown.clone()));
                 }
             }
         }
@@ -193,6 +195,7 @@ impl Reader<'_> {
         text: &str,
         mut rule: Rule,
         section: &Section<'_>,
+        inner_conditions: Vec<String>,
         line: usize,
         unknown: Option<String>,
     ) {
@@ -217,8 +220,10 @@ impl Reader<'_> {
         self.file.sources.push(SourceRule {
             rule: text.to_owned(),
             condition: section.condition.into(),
+            inner_conditions,
             line,
             outcomes: rule.outcomes,
+            flags: rule.flags.clone(),
             unknown,
         });
         rules.add(text, rule, Outcomes::join);
@@ -278,6 +283,7 @@ impl Reader<'_> {
         match self.evaluate(condition, text, section.variant)? {
             Truth::Known(false) => {}
             Truth::Known(true) => {
+                parsed.held.push(text.to_owned());
                 for outcome in outcomes {
                     self.outcome(outcome, parsed)?;
                 }

@@ -11,10 +11,14 @@ pub struct SourceRule {
     pub rule: String,
     /// The condition of its section, as written.
     pub condition: String,
+    /// The conditions among its outcomes that hold, as written.
+    pub inner_conditions: Vec<String>,
     /// Its line, from 1.
     pub line: usize,
     /// The words that it sets in this run.
     pub outcomes: Outcomes,
+    /// The flags that it gives in this run.
+    pub flags: Vec<String>,
     /// Why it is unknown whether the rule holds, or what all of its words mean.
     pub unknown: Option<String>,
 }

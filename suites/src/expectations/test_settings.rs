@@ -38,6 +38,17 @@ impl TestSettings {
         self.group.as_deref().map(TestGroup::named)
     }
 
+    /// Returns those that are set, such as `retries = 2`.
+    pub fn described(&self) -> Vec<String> {
+        let settings = [
+            self.timeout.map(|timeout| format!("timeout = {}", timeout.as_secs_f64())),
+            self.retries.map(|retries| format!("retries = {retries}")),
+            self.group.as_ref().map(|group| format!("group = {group}")),
+            self.setup.as_ref().map(|setup| format!("setup = {}", setup.relative_argv().join(" "))),
+        ];
+        settings.into_iter().flatten().collect()
+    }
+
     /// Applies the settings to a test case.
     pub fn apply(self, case: &mut TestCase) {
         case.timeout = self.timeout.unwrap_or(case.timeout);

@@ -27,5 +27,7 @@ pub use labels::Labels;
 pub use missing::Missing;
 pub use needs::{Bound, EMPTY, Engine, Needs};
 pub use opening::{Candidate, Loader, Opened, Opening};
-pub use suite_kind::{PreparedTest, SkippedByHost, Source, Strictness, SuiteKind, TestKey, TestRef};
+pub use suite_kind::{
+    OwnFlags, PreparedTest, SkippedByHost, Source, Strictness, SuiteKind, TestKey, TestRef,
+};
 pub use variants::VariantChoice;

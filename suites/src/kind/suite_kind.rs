@@ -8,6 +8,7 @@ use flotilla_messages::{Program, TestCase, Trial};
 use super::{Bound, CaseContext, Labels, Needs, VariantChoice};
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
+use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
 
 /// A suite of some kind, opened for one run.
@@ -88,6 +89,11 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns why the file of this name is not among the tests, if there is such a file.
+    fn unlisted(&self, _name: &str) -> Option<Cause> {
+        None
+    }
+
     /// Returns a test's source.
     fn source(&self, test: TestRef<'_>) -> Source;
 
@@ -119,6 +125,16 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
     /// Returns the reason why the test does not run, regardless of its expectation.
     fn skipped(&self) -> Option<&SkippedByHost> {
         None
+    }
+
+    /// Returns what is behind [`Self::is_left_out`] or [`Self::skipped`].
+    fn withheld(&self) -> Option<Cause> {
+        None
+    }
+
+    /// Returns the flags that the kind itself gives the test.
+    fn own_flags(&self) -> OwnFlags {
+        OwnFlags::default()
     }
 
     /// Returns the test's labels.
@@ -183,4 +199,17 @@ pub struct SkippedByHost {
     pub reason: String,
     /// True if the host cannot run the test; false if an option excludes it.
     pub by_host: bool,
+    /// The line of the host's file that says so, from 1.
+    pub line: Option<usize>,
+}
+
+/// The flags that a kind of suite gives a test, besides those of rules, variants and options.
+#[derive(Clone, Debug, Default)]
+pub struct OwnFlags {
+    /// Those of the build and its mode.
+    pub build: Vec<String>,
+    /// Those of the test's source and of its suite.
+    pub written: Vec<String>,
+    /// The file that describes the suite.
+    pub suite_file: PathBuf,
 }

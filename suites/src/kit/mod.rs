@@ -3,12 +3,14 @@
 //! | file | holds |
 //! |---|---|
 //! | `options` | [`Options`](options::Options): the options with which a tree is opened |
+//! | `cause` | where a flag or a skip comes from |
 //! | `error` | errors that can occur before any test runs |
 //! | `facts` | what `--filter` asks about tests that the tree does not know |
 //! | `place` | directories whose files become arguments |
 //! | `search_path` | lookup of programs in PATH |
 //! | `shard` | shards of all tests |
 
+pub mod cause;
 pub mod error;
 pub mod facts;
 #[cfg(test)]

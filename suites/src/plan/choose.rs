@@ -460,6 +460,16 @@ fn group(groups: &[(String, Vec<String>)], name: &str, build: &Build) -> Option<
     Some(shard_members.iter().filter(|suite| !(without_intl && *suite == "intl")).cloned().collect())
 }
 
+/// Returns why a suite does not run unless it is named, if that is so.
+pub fn outside_default_group(run: &RunFacts, suite: &str) -> Option<String> {
+    let groups = run.tables.groups.as_deref()?;
+    let has = |members: &[String]| members.iter().any(|member| member.split('/').next() == Some(suite));
+    let is_written = groups.iter().any(|(name, members)| name == "default" && has(members));
+    let because = if is_written { ", because the build has no i18n" } else { "" };
+    (!has(&group(groups, "default", &run.build)?))
+        .then(|| format!("{suite} is not in the group 'default'{because}"))
+}
+
 /// Returns the selector for a file that does not exist, such as `test/mjsunit/arra-sort.js`.
 fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> Option<Selector> {
     let dir = test_root.strip_prefix(root).unwrap_or(test_root);

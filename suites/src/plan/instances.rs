@@ -80,7 +80,7 @@ impl Tree {
     }
 
     /// Returns a test's instances, or the test itself if it is skipped before variants are applied.
-    fn listed(&self, index: u32, test_file: &TestFile) -> impl Iterator<Item = Listed> + use<'_> {
+    pub(crate) fn listed(&self, index: u32, test_file: &TestFile) -> impl Iterator<Item = Listed> + use<'_> {
         let test_file = *test_file;
         let whole = |why| match self.leaves(index, &test_file, TestInstance::BASE, test_file.outcomes) {
             true => vec![(TestInstance::BASE, test_file.outcomes, Some(why))],
@@ -340,6 +340,21 @@ impl Tree {
         suite: Option<&'a Suite>,
         test_file: &TestFile,
     ) -> impl Iterator<Item = usize> + use<'a> {
+        let (also, fits) =
+            (suite.and_then(|suite| suite.kind.variants().also), self.may_run_in(suite, test_file));
+        let all = self.variants.iter().enumerate();
+        let fitting = all.filter(move |(i, variant)| {
+            (*i < self.selected_variants || also == Some(*i)) && fits(&variant.name)
+        });
+        fitting.map(|(i, _)| i)
+    }
+
+    /// Returns a function that tells whether a test runs in a variant if that is selected.
+    pub(crate) fn may_run_in<'a>(
+        &self,
+        suite: Option<&'a Suite>,
+        test_file: &TestFile,
+    ) -> impl Fn(&str) -> bool + use<'a> {
         let of_suite = suite.map(|suite| suite.kind.variants());
         let only = of_suite.map(|of_suite| of_suite.only.as_slice()).unwrap_or_default();
         let no_variants = test_file.outcomes.has(Outcomes::NO_VARIANTS);
@@ -349,16 +364,10 @@ impl Tree {
             false => &[],
         };
         let of_suite_only = if no_variants { &[] } else { only };
-        let also = of_suite.and_then(|of_suite| of_suite.also);
-        let fits = move |name: &String| match (of_test, of_suite_only) {
+        move |name| match (of_test, of_suite_only) {
             ([], []) => true,
-            _ => of_test.contains(&name.as_str()) || of_suite_only.contains(name),
-        };
-        let all = self.variants.iter().enumerate();
-        let fitting = all.filter(move |(i, variant)| {
-            (*i < self.selected_variants || also == Some(*i)) && fits(&variant.name)
-        });
-        fitting.map(|(i, _)| i)
+            _ => of_test.contains(&name) || of_suite_only.iter().any(|only| only == name),
+        }
     }
 
     /// Returns a test's instances that would run, on this shard or another.

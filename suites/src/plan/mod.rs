@@ -15,6 +15,7 @@
 //! | rules that match no test, and what a list says of some tests | `unused`, `listed_tests` |
 //! | programs that do not exist | `engines` |
 //! | describes a tree for the user | `description` |
+//! | explains one test | `provenance` |
 //! | the inputs that another machine needs | `inputs` |
 //!
 //! This wing starts no threads. The lister and all threads that run tests share an opened tree.
@@ -34,6 +35,7 @@ mod narrow;
 mod open;
 mod paths;
 pub mod products;
+pub mod provenance;
 pub mod repeats;
 mod shard;
 mod shuffle;

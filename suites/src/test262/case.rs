@@ -14,6 +14,7 @@ use super::suite::Test262Suite;
 use super::template::{Filling, has_harness};
 use crate::expectations::Outcomes;
 use crate::kind::{CaseContext, Labels, PreparedTest, SkippedByHost, Strictness, TestFlags};
+use crate::kit::cause::Cause;
 
 /// The directory of the harness, in the root.
 const HARNESS: &str = "harness";
@@ -141,11 +142,12 @@ impl Test262Prepared {
     pub fn read(suite: &Arc<Test262Suite>, name: &str, file: String, source: &[u8]) -> Result<Self, String> {
         let matter = Frontmatter::read(source).map_err(|error| format!("{file}:{}: {error}", error.line))?;
         let skipped = match suite.features.refuses(&matter) {
-            Some(option) => Some(SkippedByHost { reason: option, by_host: false }),
-            None => suite
-                .host
-                .refuses(name, &matter, source)
-                .map(|reason| SkippedByHost { reason: reason.to_owned(), by_host: true }),
+            Some(option) => Some(SkippedByHost { reason: option, by_host: false, line: None }),
+            None => suite.host.refuses(name, &matter, source).map(|(reason, line)| SkippedByHost {
+                reason: reason.to_owned(),
+                by_host: true,
+                line,
+            }),
         };
         let mentions = |text: &str| memchr::memmem::find(source, text.as_bytes()).is_some();
         // Either `import` in the source, or the specifier of a file that is imported by other means (ShadowRealm).
@@ -162,6 +164,16 @@ impl PreparedTest for Test262Prepared {
 
     fn skipped(&self) -> Option<&SkippedByHost> {
         self.skipped.as_ref()
+    }
+
+    fn withheld(&self) -> Option<Cause> {
+        let SkippedByHost { reason, line, .. } = self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
+        let host = &self.suite.host;
+        let cause = Cause::new(format!("{reason} (host {})", host.kind));
+        Some(match line {
+            Some(line) => cause.at(&host.file(), *line),
+            None => cause,
+        })
     }
 
     fn labels(&self, name: &str) -> Option<Labels> {

@@ -8,6 +8,7 @@ use flotilla_messages::case::HARNESS;
 use flotilla_messages::judge::{HARNESS_LOADED, PhaseSigns};
 use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
 use serde::Deserialize;
+use toml::Spanned;
 
 use super::frontmatter::Frontmatter;
 use super::template::{Filling, Piece, argument, filled, has_harness, pieces};
@@ -51,7 +52,8 @@ pub struct Host {
     module: Option<Goal>,
     uncaught: Uncaught,
     can_block: bool,
-    left_out: Vec<HostSkipReason>,
+    /// Each with its line.
+    left_out: Vec<(usize, HostSkipReason)>,
 }
 
 /// How tests with one goal (script, raw or module) are run.
@@ -82,7 +84,7 @@ struct HostFile {
     syntax_error: Option<SyntaxErrorSigns>,
     can_block: bool,
     #[serde(default)]
-    left_out: Vec<HostSkipReason>,
+    left_out: Vec<Spanned<HostSkipReason>>,
 }
 
 /// See [`PhaseSigns`].
@@ -202,6 +204,7 @@ impl Host {
             Some(raw) => Goal::read(raw).map_err(wrong)?,
             None => Goal { file: vec![Piece::Test], imports_beside: true, ..script.clone() },
         };
+        let line = |at| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
         Ok(Self {
             kind: name.to_owned(),
             prelude: file.prelude.as_deref().map(prelude).transpose()?.unwrap_or_default(),
@@ -210,8 +213,21 @@ impl Host {
             script,
             uncaught,
             can_block: file.can_block,
-            left_out: file.left_out,
+            left_out: file
+                .left_out
+                .into_iter()
+                .map(|rule| (line(rule.span().start), rule.into_inner()))
+                .collect(),
         })
+    }
+
+    /// Returns the host's file; for a built-in kind, its place in Flotilla's sources.
+    pub fn file(&self) -> PathBuf {
+        if Self::is_kind(&self.kind) {
+            format!("conf/hosts/{}.toml", self.kind).into()
+        } else {
+            (&self.kind).into()
+        }
     }
 
     /// Returns how a test is run, or `None` if this host cannot run such tests at all.
@@ -223,29 +239,29 @@ impl Host {
         }
     }
 
-    /// Returns the reason why this host cannot run a test, whatever its engine can do.
-    pub fn refuses(&self, name: &str, matter: &Frontmatter, source: &[u8]) -> Option<&str> {
+    /// Returns the reason why this host cannot run a test, whatever its engine can do, with the line of its rule.
+    pub fn refuses(&self, name: &str, matter: &Frontmatter, source: &[u8]) -> Option<(&str, Option<usize>)> {
         if matter.has_flag("module") && self.module.is_none() {
-            return Some("the host does not support modules");
+            return Some(("the host does not support modules", None));
         }
         if matter.has_flag("CanBlockIsFalse") && self.can_block {
-            return Some("its agents may block (CanBlockIsFalse)");
+            return Some(("its agents may block (CanBlockIsFalse)", None));
         }
         if matter.has_flag("CanBlockIsTrue") && !self.can_block {
-            return Some("its main agent may not block (CanBlockIsTrue)");
+            return Some(("its main agent may not block (CanBlockIsTrue)", None));
         }
         let any = |wanted: &[String], own: &[String]| wanted.iter().any(|word| own.contains(word));
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();
         let below = |dir: &String| name.strip_prefix(dir.as_str()).is_some_and(|rest| rest.starts_with('/'));
         // A test that must already fail to parse never runs, so it needs nothing from the host.
         let runs = matter.negative.as_ref().is_none_or(|negative| negative.phase != Phase::Parse);
-        let rule = self.left_out.iter().find(|rule| {
+        let rule = self.left_out.iter().find(|(_, rule)| {
             runs && (any(&rule.features, &matter.features) || rule.mentions.iter().any(mentions))
                 || any(&rule.flags, &matter.flags)
                 || any(&rule.includes, &matter.includes)
                 || rule.below.iter().any(below)
         });
-        rule.map(|rule| rule.reason.as_str())
+        rule.map(|(line, rule)| (rule.reason.as_str(), Some(*line)))
     }
 
     /// Returns the pattern that finds an uncaught error in the shell's output.
@@ -495,7 +511,7 @@ mod tests {
             let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
             let matter =
                 Frontmatter { flags: owned(flags), features: owned(features), ..Frontmatter::default() };
-            host.refuses("a/b", &matter, source.as_bytes()).map(str::to_owned)
+            host.refuses("a/b", &matter, source.as_bytes()).map(|(reason, _)| reason.to_owned())
         };
         assert_eq!(refuses(&["raw"], &["y"], ""), None);
         let builtin = Host::builtin().unwrap();

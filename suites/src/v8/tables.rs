@@ -58,7 +58,8 @@ pub struct Tables {
 
 /// The only variant of builds that allow no other, and of tests marked NO_VARIANTS.
 pub const DEFAULT: &str = "default";
-const VARIANTS_FILE: &str = "tools/testrunner/local/variants.py";
+/// The file that defines the variants, from 2016 on.
+pub const VARIANTS_FILE: &str = "tools/testrunner/local/variants.py";
 const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
 const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 /// The value in every version of V8 that has this table (since 2018).

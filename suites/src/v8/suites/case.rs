@@ -9,7 +9,8 @@ use flotilla_messages::{Arg, Expectation, TestCase};
 use super::prepared::V8TestData;
 use super::suite::V8Suite;
 use crate::expectations::Outcomes;
-use crate::kind::{CaseContext, PreparedTest, Strictness, TestFlags, TestKey};
+use crate::kind::{CaseContext, OwnFlags, PreparedTest, Strictness, TestFlags, TestKey};
+use crate::kit::cause::Cause;
 use crate::v8::dialect::Part;
 
 /// Factor for the time limit of tests in wasm-js whose source says `timeout=long`.
@@ -32,7 +33,22 @@ impl PreparedTest for V8Test {
     }
 
     fn is_left_out(&self) -> bool {
-        self.prepared.left_out
+        self.prepared.left_out.is_some()
+    }
+
+    fn withheld(&self) -> Option<Cause> {
+        let feature = self.prepared.left_out.as_ref()?;
+        let cause = Cause::new(format!("its feature {feature} is in SKIPPED_FEATURES"));
+        Some(cause.found_in(self.suite.run.root(), &self.suite.config_file(), "", feature))
+    }
+
+    fn own_flags(&self) -> OwnFlags {
+        let Self { suite, prepared, .. } = self;
+        OwnFlags {
+            build: [suite.run.mode_flags.as_slice(), &suite.run.extra_d8_flags].concat(),
+            written: [prepared.source_flags.as_slice(), &prepared.suite_flags].concat(),
+            suite_file: suite.config_file(),
+        }
     }
 
     fn is_predictable(&self, context: &CaseContext<'_>) -> bool {

@@ -30,8 +30,8 @@ pub struct V8TestData {
     pub exception: Option<String>,
     /// test262: whether the test ends only when it reports completion.
     pub asynchronous: bool,
-    /// test262: whether the test needs a feature that the suite leaves out.
-    pub left_out: bool,
+    /// test262: a feature that the test needs and the suite leaves out.
+    pub left_out: Option<String>,
 }
 
 /// The data of a test, or the reason why it cannot run.

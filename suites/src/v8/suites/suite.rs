@@ -53,6 +53,11 @@ pub struct V8Suite {
 }
 
 impl V8Suite {
+    /// Returns the path of the file that describes the suite to V8's runner.
+    pub fn config_file(&self) -> PathBuf {
+        self.dir.path().join("testcfg.py")
+    }
+
     /// True if d8 runs the suite's tests.
     pub fn is_on_d8(&self) -> bool {
         self.rules.shell_flags.contains(&"--test")

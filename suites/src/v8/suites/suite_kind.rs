@@ -14,8 +14,9 @@ use crate::files::walk::{FileKey, FoundFile, walk};
 use crate::kind::{
     Bound, EMPTY, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
 };
+use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
-use crate::v8::dialect::{Listing, Predictable};
+use crate::v8::dialect::{Listing, Predictable, Property};
 use crate::v8::facts::PYTHON;
 
 /// A shell that runs until a script ends it. It would wait forever on an empty script, so it is probed with `--help`.
@@ -118,6 +119,21 @@ impl SuiteKind for Arc<V8Suite> {
 
     fn may_lack_data(&self) -> bool {
         true
+    }
+
+    fn unlisted(&self, name: &str) -> Option<Cause> {
+        let mut files = self.rules.extensions.iter().map(|extension| format!("{name}{extension}"));
+        let file = files.find(|file| self.test_dirs.iter().any(|dir| dir.path().join(file).is_file()))?;
+        let mut excluded = self.walk.excluded_dirs.iter().chain(&self.walk.excluded_files);
+        let part = excluded.find(|excluded| file.split('/').any(|part| part == *excluded))?;
+        let needs_i18n = self.rules.excluded_dirs_without_i18n.contains(&part.as_str());
+        let because = if needs_i18n && self.run.build.has(Property::NoI18n) {
+            ", because the build has no i18n"
+        } else {
+            ""
+        };
+        let cause = Cause::new(format!("the suite excludes {part}{because}"));
+        Some(cause.found_in(self.run.root(), &self.config_file(), "", part))
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

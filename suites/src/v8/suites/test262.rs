@@ -84,7 +84,7 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
         phase_file,
         suite_flags: flags,
         strictness,
-        left_out: suite.skipped_features.iter().any(|feature| matter.has_feature(feature)),
+        left_out: suite.skipped_features.iter().find(|feature| matter.has_feature(feature)).cloned(),
         exception: matter.negative_type,
         asynchronous,
         ..V8TestData::default()
