@@ -37,6 +37,7 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
             vec![runner::history_command::HistoryCommand::OPTIONS],
             runner::history_command::HistoryCommand::command(),
         ),
+        ("runner why", vec![runner::why::WhyCommand::OPTIONS], runner::why::WhyCommand::command()),
         ("runner runs", runner::runs::DECLARED.to_vec(), runner::runs::command()),
         ("runner diff", vec![runner::diff::Diff::OPTIONS], runner::diff::Diff::command()),
         (

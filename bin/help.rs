@@ -22,6 +22,11 @@ fn help_of_runner_history() {
 }
 
 #[test]
+fn help_of_runner_why() {
+    assert_snapshot!(help(runner::why::command()));
+}
+
+#[test]
 fn help_of_runner_diff() {
     assert_snapshot!(help(runner::diff::command()));
 }

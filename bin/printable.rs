@@ -62,6 +62,19 @@ pub fn for_stderr(text: &str) -> Cow<'_, str> {
     if is_in_github_actions() { Cow::Owned(without_commands(&text)) } else { text }
 }
 
+/// Returns the same JSON value with escapes for all that a terminal or GitHub Actions would obey.
+pub fn printable_json(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for char in json.chars() {
+        if is_harmful(char) && char != '\n' || char == '[' && out.ends_with("##") {
+            out.extend(char.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            out.push(char);
+        }
+    }
+    out
+}
+
 /// Returns true if this process is part of a job of GitHub Actions, which reads what it prints.
 pub fn is_in_github_actions() -> bool {
     std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true")

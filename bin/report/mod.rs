@@ -6,6 +6,7 @@
 //! | `styles` | the styles of `-p`; each run has one |
 //! | `extras` | additional output on the console |
 //! | `files` | reports that are written to files |
+//! | `why` | the answers of `runner why` |
 //! | `shared` | code of several reporters: the console, failures, running tests, why a run ends early |
 //!
 //! | style or option | file |
@@ -48,6 +49,7 @@ mod shared;
 #[cfg(test)]
 mod snapshots;
 mod styles;
+pub mod why;
 
 pub use extras::commands::Commands;
 pub use extras::conformance::Conformance;

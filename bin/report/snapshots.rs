@@ -13,6 +13,8 @@ use insta::assert_snapshot;
 use super::files::file::ReportFile;
 use super::files::report_files::ReportLog;
 use super::recorded::{self, play};
+use super::why::answer::{RunLabel, TestAnswer};
+use super::why::finding::{AskedTest, TestSearch};
 use super::*;
 
 /// A writer whose text can be read afterwards.
@@ -171,6 +173,28 @@ fn stream() {
 #[test]
 fn commands() {
     assert_snapshot!(shown(|console| Commands::new(console, context(), known()), StopReason::Interrupted));
+}
+
+#[test]
+fn why() {
+    struct Search<'a>(TestSearch<'a>);
+    impl Reporter for Search<'_> {
+        fn event(&mut self, event: &flotilla_messages::Event) {
+            self.0.event(event, &*known());
+        }
+    }
+    let test = AskedTest { path: "mjsunit/passes-there".into(), variation: None };
+    let [(earlier, _), (mut results, machines)] = ["1", "2"].map(|run| {
+        let mut search = Search(TestSearch::new(&test, run, None));
+        play(&mut search, StopReason::Interrupted);
+        search.0.finish()
+    });
+    results[0].recall(&[earlier]);
+    let (name, machine, command) = ("2".into(), "emil".into(), "runner".into());
+    let run = Some(RunLabel { name, started: 0, machine, commit: None, command, incomplete: None });
+    let answer =
+        TestAnswer { test: test.path, run, results, machines: Some(machines), ..TestAnswer::default() };
+    assert_snapshot!(answer.text() + &serde_json::to_string_pretty(&answer).unwrap());
 }
 
 #[test]

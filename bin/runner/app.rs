@@ -119,6 +119,11 @@ enum Purpose {
 
 /// The settings: those of the command line (taken out of `cli`), merged with the environment and `runner.toml`.
 pub fn settings(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
+    settings_with(cli, root, &|text| notice!("runner: {text}"))
+}
+
+/// The same, with a function for what the user should be told.
+pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Result<Settings, AppError> {
     let sources = Sources {
         root,
         root_given: cli.root.is_some(),
@@ -131,10 +136,10 @@ pub fn settings(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
     };
     let RunnerConfig { mut settings, warnings, from_tree } = config::load(sources)?;
     if !from_tree.is_empty() {
-        notice!("runner: the tree's runner.toml sets {}", from_tree.join(", "));
+        tell(format!("the tree's runner.toml sets {}", from_tree.join(", ")));
     }
     for warning in warnings {
-        notice!("runner: warning: {warning}");
+        tell(format!("warning: {warning}"));
     }
     if cli.quickcheck {
         // V8 9.2 standard_runner: --quickcheck.

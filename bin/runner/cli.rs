@@ -28,6 +28,7 @@ TESTS can be
 Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
 
 Subcommands:
+  why            Explain a test, or the machines of a run
   runs           List, replay, compare and exchange recorded runs
   history        Show durations, flaky tests and changed outcomes of earlier runs
   diff           Compare the results of two runs
@@ -53,7 +54,7 @@ options! {
     #[command(
         name = "runner",
         version = manual::version(),
-        override_usage = "runner [OPTIONS] [TESTS]...\n       runner runs|history|diff|shell|completions|man|help ...",
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|diff|shell|completions|man|help ...",
         max_term_width = 110,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.

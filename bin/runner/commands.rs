@@ -10,14 +10,14 @@ use crate::helper_process::run_shell;
 use crate::manual::{self, CompletionsArgs, ManArgs, PagesError};
 use crate::runner::cli::Cli;
 use crate::runner::subcommand::SubcommandError;
-use crate::runner::{diff, history_command, runs};
+use crate::runner::{diff, history_command, runs, why};
 
 /// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns. `--help` has every option.
 pub const BRIEF: &str = "\
 Runs a JavaScript engine's test suites: V8's, test262 and your own.
 
 Usage: runner [OPTIONS] [TESTS]...           run tests [default: all]
-       runner runs|history|diff|help ...     other commands, see runner help
+       runner why|runs|history|diff ...      other commands, see runner help
 TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
 
 --root DIR                  test tree [default: this directory or one above it]
@@ -54,6 +54,7 @@ pub fn run(words: Vec<OsString>) -> ExitCode {
     let (name, rest) =
         words.split_first().map_or(("", &[][..]), |(name, rest)| (name.to_str().unwrap_or(""), rest));
     let result = match name {
+        "why" => return ExitCode::from(why::main(words)),
         "runs" => return ExitCode::from(runs::main(words)),
         "history" => return ExitCode::from(history_command::main(words)),
         "diff" => return ExitCode::from(diff::main(words)),
@@ -86,6 +87,7 @@ pub fn print_brief() {
 pub fn whole() -> Command {
     let about = |name: &'static str, command: Command| command.name(name).bin_name(format!("runner {name}"));
     Cli::command().disable_help_subcommand(true).subcommands([
+        about("why", why::command()),
         about("runs", runs::command()),
         about("history", history_command::command()),
         about("diff", diff::command()),

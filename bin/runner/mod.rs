@@ -8,6 +8,7 @@ mod builds;
 mod choosing;
 pub(crate) mod cli;
 pub(crate) mod commands;
+mod commit;
 mod config;
 mod config_file;
 mod control;
@@ -47,5 +48,6 @@ mod test262;
 mod test_id;
 mod tree_config;
 mod unstarted;
+pub(crate) mod why;
 
 pub use main::main;

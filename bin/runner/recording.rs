@@ -14,6 +14,7 @@ use crate::record::{
     Encoder, LogEnd, LogWriter, Omissions, RecordStore, RunFacts, RunInfo, Secrets, text_of,
 };
 use crate::report::{FailedFiles, ReportError, ReportFiles};
+use crate::runner::commit::checked_out;
 use crate::runner::environment::SANITIZER_OPTIONS;
 use crate::runner::reporters::interrupted;
 use crate::runner::settings::Settings;
@@ -130,6 +131,7 @@ pub fn invocation(root: &Path) -> RunInfo {
         root: text_of(root),
         cwd: text_of(std::env::current_dir().unwrap_or_default()),
         env_names,
+        commit: checked_out(root),
         ..RunInfo::default()
     }
 }

@@ -56,7 +56,7 @@ pub fn command(words: impl IntoIterator<Item = OsString>) -> Option<Rerun> {
 }
 
 /// Returns an option with its values, as words.
-fn option(arg: &Arg, matches: &ArgMatches) -> Vec<OsString> {
+pub fn option(arg: &Arg, matches: &ArgMatches) -> Vec<OsString> {
     let name = match (arg.get_long(), arg.get_short()) {
         (Some(long), _) => format!("--{long}"),
         (None, Some(short)) => format!("-{short}"),

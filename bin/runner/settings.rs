@@ -253,7 +253,8 @@ options! {
         [harmless] #[arg(long, help_heading = "Output")]
         pub no_input_handler: bool,
 
-        /// Print where each test runs, and why. Without --progress, the style is plain.
+        /// Print where each test runs, why, and what its time goes into, as 'runner why' does later.
+        /// Without --progress, the style is plain.
         [harmless] #[arg(long, help_heading = "Output")]
         pub explain: bool,
 

@@ -9,7 +9,7 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_suites::{find_root, has_suite};
 
 /// All subcommands.
-pub const NAMES: [&str; 7] = ["runs", "history", "diff", "shell", "completions", "man", "help"];
+pub const NAMES: [&str; 8] = ["why", "runs", "history", "diff", "shell", "completions", "man", "help"];
 /// The first word that makes the next one a subcommand, whatever suites there are.
 const OPTION: &str = "--subcommand";
 

@@ -79,6 +79,25 @@ pub enum Why {
     },
 }
 
+impl Why {
+    /// The kind of reason as a word of the event log.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Next { .. } => "next",
+            Self::Share { .. } => "share",
+            Self::Heavy => "heavy",
+            Self::Group => "group",
+            Self::TakenOver { .. } => "taken_over",
+            Self::Late { .. } => "late",
+            Self::Lost { .. } => "lost",
+            Self::TakenBack { .. } => "taken_back",
+            Self::Unable { .. } => "unable",
+            Self::Rerun => "rerun",
+            Self::Confirmation { .. } => "confirmation",
+        }
+    }
+}
+
 /// Where a test ran.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Place {

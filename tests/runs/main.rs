@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+#[cfg(target_os = "linux")]
+#[path = "../machine/mod.rs"]
+mod machine;
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -10,3 +13,4 @@ mod events;
 mod faults;
 mod kit;
 mod replay;
+mod why;

@@ -96,29 +96,19 @@ impl PlacedForm {
     /// Converts the placement of the test with this name.
     pub fn new(Placement { test, position, place, attempt, why }: Placement, name: TestName) -> Self {
         let (key, test, peer) = (test.into(), name.into(), peer_of(place));
-        let of = |cause: &'static str| Self {
-            key,
-            test,
-            position,
-            attempt,
-            cause: cause.into(),
-            peer,
-            ..Self::default()
-        };
+        let form = Self { key, test, position, attempt, cause: why.word().into(), peer, ..Self::default() };
         match why {
-            Why::Next { expected } => Self { estimate_ns: expected.map(nanos), ..of("next") },
-            Why::Share { expected } => Self { estimate_ns: expected.map(nanos), ..of("share") },
-            Why::Heavy => of("heavy"),
-            Why::Group => of("group"),
-            Why::TakenOver { from } => Self { from_peer: peer_of(from), ..of("taken_over") },
-            Why::Late { at, since } => Self { from_peer: peer_of(at), late_ns: nanos(since), ..of("late") },
-            Why::Lost { at, reason } => Self { from_peer: peer_of(at), reasons: vec![reason], ..of("lost") },
-            Why::TakenBack { from, reason } => {
-                Self { from_peer: peer_of(from), reasons: vec![reason], ..of("taken_back") }
+            Why::Next { expected } | Why::Share { expected } => {
+                Self { estimate_ns: expected.map(nanos), ..form }
             }
-            Why::Unable { reasons } => Self { reasons, ..of("unable") },
-            Why::Rerun => of("rerun"),
-            Why::Confirmation { peer } => Self { from_peer: Some(peer), ..of("confirmation") },
+            Why::Heavy | Why::Group | Why::Rerun => form,
+            Why::TakenOver { from } => Self { from_peer: peer_of(from), ..form },
+            Why::Late { at, since } => Self { from_peer: peer_of(at), late_ns: nanos(since), ..form },
+            Why::Lost { at: from, reason } | Why::TakenBack { from, reason } => {
+                Self { from_peer: peer_of(from), reasons: vec![reason], ..form }
+            }
+            Why::Unable { reasons } => Self { reasons, ..form },
+            Why::Confirmation { peer } => Self { from_peer: Some(peer), ..form },
         }
     }
 

@@ -52,6 +52,8 @@ forms! {
     } optional {
         /// The runner's working directory.
         cwd: String,
+        /// The commit that the tree had checked out, if it is in a git checkout.
+        commit: Option<String>,
         /// The names of its environment variables.
         env_names: Vec<String>,
         /// The configuration under which the history keeps the results.

@@ -17,3 +17,5 @@ mod replay;
 #[cfg(test)]
 pub(crate) use cli::DECLARED;
 pub use cli::{command, main};
+pub use error::RunsError;
+pub use place::RecordPlace;

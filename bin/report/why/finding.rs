@@ -1,0 +1,247 @@
+//! All that one run says about one test.
+
+use std::collections::BTreeSet;
+
+use flotilla_messages::{Cases, Event, EventKind, Exit, Outcome, RunEnd, TestName, TestReport};
+use flotilla_suites::Provenance;
+use serde::Serialize;
+
+use super::machines::MachineParts;
+use super::past::{FLAKY, Showing, TestPast};
+use super::sheet::{Sheet, machine, time};
+use super::trail::{TimeSpent, TrailStep, Trails};
+use crate::report::shared::early_end;
+
+const SKIPPED: &str = "SKIPPED";
+const NO_VERDICT: &str = "NO VERDICT";
+
+/// The test that a user asks about.
+#[derive(Clone, Debug)]
+pub struct AskedTest {
+    /// `suite/name`.
+    pub path: String,
+    /// The part in brackets; `None`: any.
+    pub variation: Option<String>,
+}
+
+impl AskedTest {
+    /// Whether an instance is meant. `default` includes `default, strict`; a test that is skipped as a whole has none.
+    fn includes(&self, variation: &str) -> bool {
+        let fits = |asked: &String| {
+            variation.strip_prefix(asked).is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
+        };
+        variation.is_empty() || self.variation.as_ref().is_none_or(fits)
+    }
+
+    /// Leaves out what a tree says about other variants. `None` if the tree does not know the one that is meant.
+    pub fn narrow(&self, mut test: Provenance) -> Option<Provenance> {
+        let Some(asked) = &self.variation else { return Some(test) };
+        // A printed name may go on with a build or a round, which a tree does not know.
+        let begins_it = |part: &str| asked.strip_prefix(part).is_some_and(|rest| rest.starts_with(','));
+        let is_known = test.instances.iter().any(|one| self.includes(&one.variation));
+        let is_meant = |part: &str| self.includes(part) || !is_known && begins_it(part);
+        test.instances.retain(|one| is_meant(&one.variation));
+        test.lacks.iter_mut().for_each(|lacked| lacked.variants.retain(|variant| is_meant(variant)));
+        test.lacks.retain(|lacked| !lacked.variants.is_empty());
+        (!test.instances.is_empty() || !test.lacks.is_empty() || test.left_out.is_some()).then_some(test)
+    }
+
+    fn is(&self, name: &TestName) -> bool {
+        self.path.split_once('/') == Some((&name.suite, &name.name)) && self.includes(&name.variation())
+    }
+}
+
+/// What became of one instance of the test.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// The name as reports print it.
+    name: String,
+    /// The stable id, which repeats share.
+    #[serde(skip)]
+    id: Option<String>,
+    #[serde(flatten)]
+    showing: Showing,
+    /// Whether it has a verdict that is not as expected.
+    pub unexpected: bool,
+    /// The judge's explanation, or why the test did not run.
+    because: Option<String>,
+    expected: Vec<&'static str>,
+    expected_because: Option<String>,
+    /// The outcomes of the attempts that count.
+    attempts: Vec<&'static str>,
+    differs_on: Option<String>,
+    changed_inputs: Option<String>,
+    placements: Vec<TrailStep>,
+    time: Option<TimeSpent>,
+    #[serde(flatten)]
+    past: TestPast,
+}
+
+/// Looks for a test in the events of a run.
+#[derive(Debug)]
+pub struct TestSearch<'a> {
+    test: &'a AskedTest,
+    run: &'a str,
+    commit: Option<&'a str>,
+    trails: Trails,
+    found: Vec<Finding>,
+}
+
+impl<'a> TestSearch<'a> {
+    /// Begins to look in the run with this name and commit.
+    pub fn new(test: &'a AskedTest, run: &'a str, commit: Option<&'a str>) -> Self {
+        Self { test, run, commit, trails: Trails::default(), found: Vec::new() }
+    }
+
+    /// Takes the next event. `cases` knows the names of the tests that were skipped or did not run.
+    pub fn event(&mut self, event: &Event, cases: &dyn Cases) {
+        self.trails.event(event);
+        match &event.kind {
+            EventKind::Finished(report) => {
+                let (placements, time) = self.trails.finish(event, report);
+                if self.test.is(&report.name) {
+                    self.found.push(Finding { placements, time, ..self.of_report(report) });
+                }
+            }
+            EventKind::RunFinished(end) => self.end(end, cases),
+            _ => {}
+        }
+    }
+
+    /// Returns what was found, unexpected outcomes first, and the run's machines.
+    pub fn finish(mut self) -> (Vec<Finding>, MachineParts) {
+        self.found
+            .sort_by_cached_key(|one| (!one.unexpected, one.showing.verdict != FLAKY, one.name.clone()));
+        (self.found, self.trails.machines)
+    }
+
+    fn end(&mut self, end: &RunEnd, cases: &dyn Cases) {
+        // A record without an end does not list the tests that were under way.
+        for test in end.not_run.iter().copied().chain(self.trails.under_way()).collect::<BTreeSet<_>>() {
+            let name = cases.name(test);
+            if self.test.is(&name) {
+                let error = end
+                    .infra_errors
+                    .iter()
+                    .find(|error| error.test == test)
+                    .map(|error| error.reason.clone());
+                let because = error.or_else(|| end.cause.clone()).or_else(|| early_end::reason(&end.summary));
+                let placements = self.trails.steps(test).to_vec();
+                self.found.push(Finding { placements, ..self.finding(&name, NO_VERDICT, because) });
+            }
+        }
+        for skipped in cases.skipped_tests().filter(|skipped| self.test.is(&skipped.name)) {
+            let lifted = if skipped.skip.is_lifted_by_option() { "; --run-skipped runs it" } else { "" };
+            self.found.push(self.finding(&skipped.name, SKIPPED, Some(format!("{}{lifted}", skipped.skip))));
+        }
+    }
+
+    fn finding(&self, name: &TestName, verdict: &'static str, because: Option<String>) -> Finding {
+        let (run, commit) = (self.run.to_owned(), self.commit.map(String::from));
+        Finding {
+            name: name.to_string(),
+            id: None,
+            showing: Showing { run, commit, verdict, peer: None, duration: None },
+            unexpected: false,
+            because,
+            expected: Vec::new(),
+            expected_because: None,
+            attempts: Vec::new(),
+            differs_on: None,
+            changed_inputs: None,
+            placements: Vec::new(),
+            time: None,
+            past: TestPast::default(),
+        }
+    }
+
+    fn of_report(&self, report: &TestReport) -> Finding {
+        let verdict = if report.flaky() { FLAKY } else { report.verdict().as_str() };
+        let mut finding = self.finding(&report.name, verdict, report.why.clone().or_else(|| ending(report)));
+        finding.showing.peer = report.place.peer().map(String::from);
+        finding.showing.duration = report.output.as_ref().map(|output| output.duration.as_secs_f64());
+        let expectation = report.case.as_ref().map(|case| &case.expectation);
+        Finding {
+            id: Some(report.id.clone()),
+            unexpected: !report.as_expected,
+            expected: expectation
+                .iter()
+                .flat_map(|one| &one.outcomes)
+                .copied()
+                .map(Outcome::as_str)
+                .collect(),
+            expected_because: expectation.and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
+            attempts: report.attempts().map(|attempt| attempt.outcome.as_str()).collect(),
+            differs_on: report.differs_on.clone(),
+            changed_inputs: report.changed_note(),
+            ..finding
+        }
+    }
+}
+
+/// Returns how the process of a test that failed has ended.
+fn ending(report: &TestReport) -> Option<String> {
+    match (report.outcome, report.output.as_ref()?.exit) {
+        (Outcome::Pass | Outcome::Skip, _) => None,
+        (Outcome::Timeout, _) => {
+            Some(format!("its time limit was {} s", report.case.as_ref()?.timeout.as_secs_f64()))
+        }
+        (_, Exit::Code(0)) => report.difference.as_ref().map(|_| "its output is not the expected one".into()),
+        (_, Exit::Code(code)) => Some(format!("exit code {code}")),
+        (_, Exit::Signal(signal)) => Some(format!("signal {signal}")),
+    }
+}
+
+impl Finding {
+    /// Compares with the findings of earlier runs, oldest first. Of repeats in one run, the worst counts.
+    pub fn recall(&mut self, runs: &[Vec<Self>]) {
+        // The name of a test that is skipped as a whole ends before the variant.
+        let is_same = |other: &&Self| {
+            self.name.starts_with(&other.name)
+                || other.name.starts_with(&self.name)
+                || self.id.is_some() && other.id == self.id
+        };
+        let same = runs
+            .iter()
+            .filter_map(|run| run.iter().filter(|one| one.showing.verdict != NO_VERDICT).find(is_same));
+        self.past = TestPast::of(same.map(|one| one.showing.clone()).collect(), &self.showing);
+    }
+
+    /// Whether the test needed a machine.
+    pub fn was_to_run(&self) -> bool {
+        self.showing.verdict != SKIPPED
+    }
+
+    /// Returns `mjsunit/a (default): PASS on bob in 40 ms`.
+    pub fn headline(&self) -> String {
+        let Showing { verdict, peer, duration, .. } = &self.showing;
+        let ran = duration.map(|secs| format!(" on {} in {}", machine(peer.as_ref()), time(secs)));
+        format!("{}: {verdict}{}", self.name, ran.unwrap_or_default())
+    }
+
+    /// Adds the lines below the headline.
+    pub fn write(&self, sheet: &mut Sheet) {
+        sheet.rows("because", self.because.iter().filter_map(|why| why.lines().next()).map(String::from));
+        sheet.rows(
+            "expected",
+            self.expected_because.iter().map(|why| format!("{}: {why}", self.expected.join(" or "))),
+        );
+        sheet.rows("attempts", (self.attempts.len() > 1).then(|| self.attempts.join(", ")));
+        sheet.rows(
+            "changed",
+            self.past
+                .changes()
+                .into_iter()
+                .filter(|_| self.showing.verdict != NO_VERDICT)
+                .chain(self.changed_inputs.clone()),
+        );
+        sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
+        sheet.rows(
+            "differs",
+            self.differs_on.iter().map(|peer| format!("as expected here, but not on {peer}")),
+        );
+        sheet.rows("time", self.time.map(|time| time.to_string()));
+        sheet.rows("slow", self.past.slow.clone());
+        sheet.rows("earlier", self.past.overview());
+    }
+}

@@ -1,0 +1,218 @@
+//! The command line of `runner why`, and the steps to an answer.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
+use flotilla_messages::nearest::hint;
+use flotilla_messages::quoted::{PrintedName, unquote};
+
+use super::records::{self, Mention};
+use super::today::TodaysTree;
+use crate::printable::{for_stdout, printable_json};
+use crate::record::{RunReader, RunRef};
+use crate::report::why::answer::{MachinesAnswer, TestAnswer};
+use crate::report::why::finding::AskedTest;
+use crate::report::why::machines::MachineParts;
+use crate::report::why::sheet::some_of;
+use crate::runner::cli::Cli;
+use crate::runner::error::AppError;
+use crate::runner::opening;
+use crate::runner::runs::{RecordPlace, RunsError};
+
+options! {
+    /// The options of `runner why`.
+    #[derive(Debug, Parser)]
+    pub(crate) struct WhyCommand {
+        /// Explain the machines of a run instead of a test: what each did, or why it was not used.
+        [harmless] #[arg(long)]
+        peers: bool,
+
+        /// Print a JSON object instead of text.
+        [harmless] #[arg(long)]
+        json: bool,
+
+        [group] #[command(flatten)]
+        run: Cli,
+    }
+}
+
+/// The options that `--help` shows. A run's other options are accepted, but hidden.
+const VISIBLE: [&str; 9] =
+    ["peers", "json", "root", "outdir", "arch", "mode", "shell", "variants", "expectations"];
+
+const AFTER_HELP: &str = "\
+TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
+RUN is a number of 'runner runs list', last, last~N or a file [default: the last with TEST].
+
+Rules, flags and variants are read from today's tree, with the options of the run.
+Any option of a run can be given here, to see what it would change.
+
+Exit codes:
+  0  success, whatever the test's outcome was
+  2  no such test or run, or an invalid option
+  5  the tree cannot be read";
+
+/// Returns the command line of `runner why`.
+pub fn command() -> Command {
+    WhyCommand::command()
+        .name("runner why")
+        .bin_name("runner why")
+        .override_usage("runner why [OPTIONS] TEST [RUN]\n       runner why [OPTIONS] --peers [RUN]")
+        .about("Explains why a test was skipped, where it ran, what took its time, and since when it fails")
+        .after_help(AFTER_HELP)
+        .mut_args(|arg| {
+            let shown = VISIBLE.contains(&arg.get_id().as_str());
+            arg.hide(!shown)
+        })
+}
+
+/// Runs the command; the first of `words` is `why`. Returns the exit code.
+pub fn main(words: Vec<OsString>) -> u8 {
+    let given = command().get_matches_from(words);
+    let WhyCommand { peers, json, run } =
+        WhyCommand::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let place = RecordPlace::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let Some((test, run @ ([] | [_]))) = run.tests.split_at_checked(usize::from(!peers)) else {
+        command()
+            .error(ErrorKind::WrongNumberOfValues, "expected one TEST or --peers, and at most one RUN")
+            .exit()
+    };
+    let inquiry = Inquiry { given, place, run: run.first().cloned().map(RunRef::from) };
+    match inquiry.print(test, json) {
+        Ok(()) => 0,
+        // The reader has closed the pipe.
+        Err(RunsError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
+        Err(error) => {
+            notice!("runner: {error}");
+            error.exit_code()
+        }
+    }
+}
+
+/// Where to look for an answer.
+struct Inquiry {
+    given: ArgMatches,
+    place: RecordPlace,
+    /// The run, if one is named.
+    run: Option<RunRef>,
+}
+
+impl Inquiry {
+    fn print(&self, test: &[OsString], as_json: bool) -> Result<(), RunsError> {
+        let (text, json) = match opening::texts("TEST", test)?.first() {
+            Some(test) => {
+                self.about_test(test).map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?
+            }
+            None => {
+                self.about_machines().map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?
+            }
+        };
+        let shown = if as_json {
+            printable_json(&json.map_err(io::Error::from)?) + "\n"
+        } else {
+            for_stdout(&text).into_owned()
+        };
+        Ok(io::stdout().lock().write_all(shown.as_bytes())?)
+    }
+
+    fn named_or_last(&self) -> Result<RunReader, RunsError> {
+        self.place.open(&self.run.clone().unwrap_or_default())
+    }
+
+    fn about_machines(&self) -> Result<MachinesAnswer, RunsError> {
+        let (mut reader, mut machines) = (self.named_or_last()?, MachineParts::default());
+        reader.play(&mut |event| machines.event(event))?;
+        Ok(MachinesAnswer { run: records::label(&reader), machines })
+    }
+
+    fn about_test(&self, text: &str) -> Result<TestAnswer, RunsError> {
+        let store = self.place.store();
+        let mut reader =
+            if self.run.is_some() { Some(self.named_or_last()?) } else { self.named_or_last().ok() };
+        let mut tree = TodaysTree::open(&self.given, reader.as_ref(), text);
+        let test = asked_test(text, &tree.as_ref().map(TodaysTree::names).unwrap_or_default())?;
+        let mut answer = TestAnswer { test: test.path.clone(), ..TestAnswer::default() };
+        let mentions =
+            store.map(|store| records::mentions(&store, &test, &mut answer.notes)).unwrap_or_default();
+        let last = reader.as_ref().and_then(RunReader::number);
+        let best =
+            mentions.iter().max_by_key(|one| (!one.findings.is_empty(), one.number)).map(|one| one.number);
+        if self.run.is_none() && best != last {
+            let lacking = mentions.iter().find(|one| Some(one.number) == last);
+            answer.notes.extend(
+                lacking.map(|last| format!("The last run ({}) does not have this test.", last.number)),
+            );
+            reader = best.map(|number| self.place.open(&RunRef::Number(number))).transpose()?;
+            tree = TodaysTree::open(&self.given, reader.as_ref(), text);
+        }
+        match reader {
+            Some(reader) => add_run(&mut answer, reader, &test, mentions)?,
+            None => answer.notes.push("No run is recorded for this build.".into()),
+        }
+        answer.today = tree.as_ref().map(|tree| tree.answers(&test)).unwrap_or_default();
+        match tree {
+            _ if !answer.today.is_empty() => {}
+            tree if answer.results.is_empty() => return Err(self.no_such_test(text, &test, tree).into()),
+            Ok(_) => answer.notes.push("Today's tree does not have this test.".into()),
+            Err(error) => answer.notes.push(format!(
+                "Nothing from today's tree: {}",
+                error.to_string().lines().next().unwrap_or_default()
+            )),
+        }
+        Ok(answer)
+    }
+
+    fn no_such_test(&self, text: &str, test: &AskedTest, tree: Result<TodaysTree, AppError>) -> AppError {
+        let recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
+        let message = |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
+        AppError::Unmatched(match tree {
+            Ok(tree) if tree.names().is_empty() => tree.misspelt().unwrap_or_else(|| message(recorded())),
+            Ok(_) => format!("no test matches '{text}': {} has no such variant", test.path),
+            Err(error) => match recorded().filter(|_| error.exit_code() == 2) {
+                None => return error,
+                near => message(near),
+            },
+        })
+    }
+}
+
+/// Returns the test that a text means, given the `names` that it selects in today's tree.
+fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
+    // A test's own name may end in brackets.
+    let printed = PrintedName::of(text).filter(|_| names != [text]);
+    let typed = match (&printed, unquote(text)) {
+        (Some(printed), _) => printed.name.to_string(),
+        (None, Some(Ok((name, "")))) => name,
+        (None, _) => text.to_owned(),
+    };
+    let path = match names {
+        [one] => one.clone(),
+        _ if names.is_empty() || names.contains(&typed) => typed,
+        _ => {
+            return Err(AppError::Unmatched(format!(
+                "'{text}' matches {} tests; name one: {}",
+                names.len(),
+                some_of(names)
+            )));
+        }
+    };
+    Ok(AskedTest { path, variation: printed.map(|printed| printed.variation.to_owned()) })
+}
+
+/// Adds what a run says, compared with the runs of its configuration before it. A file has none before it.
+fn add_run(
+    answer: &mut TestAnswer,
+    mut reader: RunReader,
+    test: &AskedTest,
+    mut all: Vec<Mention>,
+) -> Result<(), RunsError> {
+    let (mut results, machines) = records::search(&mut reader, test)?;
+    all.truncate(all.iter().position(|one| Some(one.number) == reader.number()).unwrap_or(0));
+    all.retain(|one| one.configuration == reader.info().configuration);
+    let earlier: Vec<_> = all.into_iter().map(|one| one.findings).collect();
+    results.iter_mut().for_each(|finding| finding.recall(&earlier));
+    (answer.run, answer.results, answer.machines) = (Some(records::label(&reader)), results, Some(machines));
+    Ok(())
+}
