@@ -1,0 +1,181 @@
+//! A browser with one tab: what a user does in it, and what can be seen.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use base64ct::{Base64, Encoding};
+use flotilla_messages::for_tests::skipped;
+use serde_json::{Value, json};
+
+use crate::devtools::DevTools;
+use crate::support::until;
+
+/// The keys that have names, with the codes by which Chromium finds their default actions.
+const KEYS: [(&str, u8); 11] = [
+    ("Tab", 9),
+    ("Enter", 13),
+    ("Escape", 27),
+    ("PageUp", 33),
+    ("PageDown", 34),
+    ("End", 35),
+    ("Home", 36),
+    ("ArrowLeft", 37),
+    ("ArrowUp", 38),
+    ("ArrowRight", 39),
+    ("ArrowDown", 40),
+];
+
+/// A tab of 1280 by 800 pixels, in the light scheme.
+pub struct Browser {
+    /// The protocol itself, for what has no method here.
+    pub tools: DevTools,
+}
+
+impl Browser {
+    /// Starts `FLOTILLA_CHROMIUM`, or else `chromium`. If there is none, the test is skipped.
+    pub fn start() -> Option<Self> {
+        let Ok(program) = which::which(std::env::var_os("FLOTILLA_CHROMIUM").unwrap_or("chromium".into()))
+        else {
+            skipped("chromium");
+            return None;
+        };
+        let mut browser = Self { tools: DevTools::start(&program) };
+        for domain in ["Page", "Runtime", "Log", "Network"] {
+            browser.tools.call(&format!("{domain}.enable"), json!({}));
+        }
+        browser.viewport(1280, 800);
+        browser.dark(false);
+        Some(browser)
+    }
+
+    /// Goes to an address and waits until the page is loaded.
+    pub fn open(&mut self, url: &str) {
+        let loads = self.tools.events("Page.loadEventFired").count();
+        let result = self.tools.call("Page.navigate", json!({"url": url}));
+        assert!(result["errorText"].is_null(), "{url}: {result}");
+        // Nothing is loaded if only the fragment changes.
+        if result["loaderId"].is_string() {
+            self.tools.wait_for_more("Page.loadEventFired", loads);
+        }
+    }
+
+    /// Opens a file from the disk.
+    pub fn open_file(&mut self, path: &Path) {
+        self.open(&format!("file://{}", path.display()));
+    }
+
+    /// Returns the value of an expression, or of the promise that it yields. Works with JavaScript turned off, too.
+    pub fn eval(&mut self, expression: &str) -> Value {
+        self.try_eval(expression).unwrap_or_else(|error| panic!("{expression}: {error:#}"))
+    }
+
+    fn try_eval(&mut self, expression: &str) -> Result<Value, Value> {
+        let params = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
+        let mut answer = self.tools.try_call("Runtime.evaluate", params)?;
+        answer.get("exceptionDetails").cloned().map_or_else(|| Ok(answer["result"]["value"].take()), Err)
+    }
+
+    /// Waits until an expression is truthy. Until then it may throw, and the page may be replaced.
+    pub fn wait_for(&mut self, condition: &str) {
+        until(condition, || self.try_eval(&format!("Boolean({condition})")) == Ok(Value::Bool(true)));
+    }
+
+    /// Waits for an element and returns an expression for it.
+    fn element(&mut self, selector: &str) -> String {
+        let element = format!("document.querySelector({})", json!(selector));
+        self.wait_for(&element);
+        element
+    }
+
+    /// Waits for an element and returns its text as it is shown.
+    pub fn text(&mut self, selector: &str) -> String {
+        let element = self.element(selector);
+        self.eval(&format!("{element}.innerText")).as_str().unwrap().to_owned()
+    }
+
+    /// Waits for an element, scrolls to it and clicks its middle with the mouse.
+    pub fn click(&mut self, selector: &str) {
+        let element = self.element(selector);
+        let at = self.eval(&format!(
+            "{{ {element}.scrollIntoView({{block: 'center'}});
+                const box = {element}.getBoundingClientRect();
+                [box.x + box.width / 2, box.y + box.height / 2] }}"
+        ));
+        for kind in ["mousePressed", "mouseReleased"] {
+            let event = json!({"type": kind, "x": at[0], "y": at[1], "button": "left", "clickCount": 1});
+            self.tools.call("Input.dispatchMouseEvent", event);
+        }
+    }
+
+    /// Presses a key: a character, or one of [`KEYS`].
+    pub fn press(&mut self, key: &str) {
+        let (code, text) = match KEYS.iter().find(|(name, _)| *name == key) {
+            Some(("Enter", code)) => (*code, "\r"),
+            Some((_, code)) => (*code, ""),
+            None => (0, key),
+        };
+        for kind in ["keyDown", "keyUp"] {
+            let event = json!({"type": kind, "key": key, "text": text, "windowsVirtualKeyCode": code});
+            self.tools.call("Input.dispatchKeyEvent", event);
+        }
+    }
+
+    /// Enters a text where the focus is.
+    pub fn type_text(&mut self, text: &str) {
+        self.tools.call("Input.insertText", json!({"text": text}));
+    }
+
+    /// Sets the size of the window's content, in pixels.
+    pub fn viewport(&mut self, width: u32, height: u32) {
+        let metrics = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        self.tools.call("Emulation.setDeviceMetricsOverride", metrics);
+    }
+
+    /// Sets whether the user prefers the dark scheme.
+    pub fn dark(&mut self, dark: bool) {
+        let scheme = json!({"name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" }});
+        self.tools.call("Emulation.setEmulatedMedia", json!({"features": [scheme]}));
+    }
+
+    /// Sets whether the scripts of pages run.
+    pub fn javascript(&mut self, on: bool) {
+        self.tools.call("Emulation.setScriptExecutionDisabled", json!({"value": !on}));
+    }
+
+    /// Returns true if the page is wider than the window.
+    pub fn scrolls_sideways(&mut self) -> bool {
+        self.eval("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true
+    }
+
+    /// Saves a picture of the whole page as `target/tmp/screenshots/NAME.png`, and returns that path.
+    pub fn screenshot(&mut self, name: &str) -> PathBuf {
+        let picture = self.tools.call("Page.captureScreenshot", json!({"captureBeyondViewport": true}));
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots");
+        fs::create_dir_all(&dir).unwrap();
+        let path = dir.join(format!("{name}.png"));
+        fs::write(&path, Base64::decode_vec(picture["data"].as_str().unwrap()).unwrap()).unwrap();
+        path
+    }
+
+    /// Returns the console's errors so far: exceptions, `console.error`, failed requests, violations of the page's policy.
+    pub fn errors(&mut self) -> Vec<String> {
+        self.read_events();
+        let thrown = self.tools.events("Runtime.exceptionThrown");
+        let printed = self.tools.events("Runtime.consoleAPICalled").filter(|call| call["type"] == "error");
+        let logged = self.tools.events("Log.entryAdded").filter(|log| log["entry"]["level"] == "error");
+        thrown.chain(printed).chain(logged).map(Value::to_string).collect()
+    }
+
+    /// Returns the addresses that were requested so far, without `data:` ones.
+    pub fn requests(&mut self) -> Vec<String> {
+        self.read_events();
+        let urls =
+            self.tools.events("Network.requestWillBeSent").filter_map(|sent| sent["request"]["url"].as_str());
+        urls.filter(|url| !url.starts_with("data:")).map(str::to_owned).collect()
+    }
+
+    /// The page answers a call after the events that it has sent before.
+    fn read_events(&mut self) {
+        self.eval("0");
+    }
+}
