@@ -7,6 +7,7 @@
 //! | `extras` | additional output on the console |
 //! | `files` | reports that are written to files |
 //! | `why` | the answers of `runner why` |
+//! | `pictures` | the HTML report and the trace of a recorded run |
 //! | `shared` | code of several reporters: the console, failures, running tests, why a run ends early |
 //!
 //! | style or option | file |
@@ -41,6 +42,7 @@
 
 mod extras;
 mod files;
+mod pictures;
 #[cfg(test)]
 mod recorded;
 #[cfg(test)]
@@ -72,12 +74,17 @@ pub use files::report_files::ReportFiles;
 pub use files::schedule::Schedule;
 pub use files::system_memory::SystemMemory;
 pub use files::test_names::TestNames;
+pub use pictures::data::{PageChange, PageChanges};
+pub use pictures::html_report::{AboutRun, HtmlReport};
+pub use pictures::timeline::Timeline;
+pub use pictures::trace::trace;
 pub use shared::compiled::FailedFiles;
 pub use shared::console::Console;
 pub use shared::context::{Context, ShownOutput};
 pub use shared::counts::line as summary_line;
 pub use shared::early_end::explained as why_stopped;
 pub use shared::reported::Reported;
+pub use shared::scores::Scorer;
 pub use styles::bar::Bar;
 pub use styles::compact::Compact;
 pub use styles::dots::Dots;

@@ -129,11 +129,13 @@ fn summary(stop: StopReason) -> Summary {
     }
 }
 
-fn peer(name: &str, part: PeerPart) -> EventKind {
+/// Returns the event of a peer's new part.
+pub fn peer(name: &str, part: PeerPart) -> EventKind {
     EventKind::Peer(PeerNews { peer: name.into(), part })
 }
 
-fn placement() -> Placement {
+/// Returns the placement of a test on a peer.
+pub fn placement() -> Placement {
     let why = Why::Next { expected: Some(Duration::from_millis(1500)) };
     Placement { test: CaseId(10), position: 9, place: Place::Peer("bob".into()), attempt: 1, why }
 }
@@ -143,7 +145,8 @@ fn started(test: u64, name: &str) -> EventKind {
     EventKind::Started { test: CaseId(test), name: test_name(name), place, timeout }
 }
 
-fn finished(report: TestReport) -> EventKind {
+/// Returns the event of a verdict.
+pub fn finished(report: TestReport) -> EventKind {
     EventKind::Finished(Box::new(report))
 }
 
@@ -166,7 +169,7 @@ pub fn case(name: &str) -> TestCase {
 }
 
 /// Returns the report of a local run of this many milliseconds with this outcome. The test is expected to pass.
-fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestReport {
+pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestReport {
     let case = case(name);
     let exit = match outcome {
         Outcome::Pass | Outcome::Skip => Exit::Code(0),

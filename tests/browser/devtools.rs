@@ -14,13 +14,14 @@ use serde_json::{Value, json};
 /// How long Chromium may be silent while a message is awaited.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-const FLAGS: [&str; 8] = [
+const FLAGS: [&str; 9] = [
     "--headless",
     "--remote-debugging-pipe",
     // Its sandbox refuses to work for root.
     "--no-sandbox",
     "--no-first-run",
     "--no-proxy-server",
+    "--hide-scrollbars",
     "--disable-gpu",
     "--disable-dev-shm-usage",
     "--disable-background-networking",

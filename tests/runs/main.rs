@@ -12,5 +12,6 @@ mod commands;
 mod events;
 mod faults;
 mod kit;
+mod pictures;
 mod replay;
 mod why;

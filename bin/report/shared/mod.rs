@@ -12,6 +12,7 @@ pub mod frame;
 pub mod live;
 pub mod places;
 pub mod reported;
+pub mod scores;
 pub mod sending;
 pub mod shorten;
 pub mod skips;

@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::quoted::typed;
-use flotilla_messages::{Cases, EventKind, Outcome, TestName, Verdict};
+use flotilla_messages::{Cases, Event, EventKind, Outcome, TestName, Verdict};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -180,13 +180,24 @@ impl Results {
     /// # Errors
     /// The log is damaged.
     pub fn of_run(reader: &mut RunReader) -> Result<Self, RecordError> {
+        Self::of_watched_run(reader, &mut |_| ())
+    }
+
+    /// The same, and passes each event on to `watcher`.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn of_watched_run(
+        reader: &mut RunReader,
+        watcher: &mut dyn FnMut(&Event),
+    ) -> Result<Self, RecordError> {
         let test = |name: &TestName| NamedTest {
             name: name.path(),
             variant: name.variation(),
             build: String::new(),
         };
         let mut results = Self::default();
-        reader.play(&mut |event| match &event.kind {
+        let mut note = |event: &Event| match &event.kind {
             EventKind::Finished(report) => {
                 results.flaky.extend(report.flaky().then(|| test(&report.name)));
                 if let Some(reason) = report.skip_reason() {
@@ -197,6 +208,10 @@ impl Results {
             }
             EventKind::RunFinished(end) => results.stopped = why_stopped(end).zip(Some(end.summary.not_run)),
             _ => {}
+        };
+        reader.play(&mut |event| {
+            note(event);
+            watcher(event);
         })?;
         results.skipped.extend(reader.cases().skipped_tests().map(|one| (test(&one.name), one.skip.rule)));
         Ok(results)

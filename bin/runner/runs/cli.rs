@@ -8,13 +8,13 @@ use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::error::RunsError;
 use super::list::{ListArgs, list};
+use super::output::write_file;
+use super::pictures::{ReportArgs, TraceArgs, report, trace};
 use super::place::RecordPlace;
 use super::replay::{ReplayArgs, replay};
 use crate::record::{self, RecordError, RunRef, RunState};
-use crate::report::{Console, ReportFiles};
+use crate::report::Console;
 use crate::runner::diff::{self, Results};
-use crate::runner::reporters::interrupted;
-use crate::runner::run::LOST_REPORT;
 
 const AFTER_HELP: &str = "\
 RUN can be
@@ -44,6 +44,10 @@ enum RunsCommand {
     List(ListArgs),
     /// Show a run again, or write its reports
     Replay(Box<ReplayArgs>),
+    /// Write a run as one HTML page: failures, timeline, slowest tests, changes
+    Report(ReportArgs),
+    /// Write the timeline of a run for Perfetto
+    Trace(TraceArgs),
     /// Compare the results of two runs, as runner diff does
     Diff(DiffArgs),
     /// Write a run to a zip file
@@ -62,6 +66,8 @@ pub(crate) const DECLARED: &[&[crate::options::Item]] = {
         RecordPlace::OPTIONS,
         ListArgs::OPTIONS,
         ReplayArgs::OPTIONS,
+        ReportArgs::OPTIONS,
+        TraceArgs::OPTIONS,
         DiffArgs::OPTIONS,
         ExportArgs::OPTIONS,
         ImportArgs::OPTIONS,
@@ -124,6 +130,8 @@ pub fn main(words: Vec<OsString>) -> u8 {
     let result = match command {
         RunsCommand::List(args) => list(&place, &args),
         RunsCommand::Replay(args) => replay(&place, &args),
+        RunsCommand::Report(args) => report(&place, &args),
+        RunsCommand::Trace(args) => trace(&place, &args),
         RunsCommand::Diff(args) => compare(&place, &args),
         RunsCommand::Export(args) => export(&place, &args),
         RunsCommand::Import(args) => import(&place, args),
@@ -157,11 +165,7 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
     let store = place.store()?;
     let zip =
         record::export(store.file(number)?).map_err(|error| RecordError::Read(store.path(number), error))?;
-    let mut files = ReportFiles::default();
-    if let Err(error) = files.file(&args.file)?.write(&zip) {
-        notice!("runner: {error}");
-    }
-    Ok(if actix_rt::System::new().block_on(files.finish(interrupted())) { 0 } else { LOST_REPORT })
+    write_file(&args.file, &zip)
 }
 
 fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {

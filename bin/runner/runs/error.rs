@@ -1,6 +1,7 @@
 //! Why a command about recorded runs failed.
 
 use std::io;
+use std::path::PathBuf;
 
 use crate::record::RecordError;
 use crate::report::ReportError;
@@ -17,6 +18,8 @@ pub enum RunsError {
     Report(#[from] ReportError),
     #[error("{0} is a file already: only recorded runs can be exported")]
     NotRecorded(String),
+    #[error("{} is a run: name the file for the trace after it", .0.display())]
+    NoTraceFile(PathBuf),
     #[error("cannot write the output: {0}")]
     Print(#[from] io::Error),
 }
@@ -27,7 +30,7 @@ impl RunsError {
         match self {
             Self::App(error) => error.exit_code(),
             Self::Record(RecordError::Write(..)) | Self::Print(_) => 5,
-            Self::Record(_) | Self::Report(_) | Self::NotRecorded(_) => 2,
+            Self::Record(_) | Self::Report(_) | Self::NotRecorded(_) | Self::NoTraceFile(_) => 2,
         }
     }
 }

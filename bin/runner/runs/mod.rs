@@ -6,11 +6,15 @@
 //! | `place` | finds the records of a tree |
 //! | `list` | `runner runs list` |
 //! | `replay` | `runner runs replay` |
+//! | `pictures` | `runner runs report` and `runner runs trace` |
+//! | `output` | writes the file of a command |
 //! | `error` | why a command failed |
 
 mod cli;
 mod error;
 mod list;
+mod output;
+mod pictures;
 mod place;
 mod replay;
 

@@ -1,3 +1,5 @@
 //! The tests, one file for each page. `.ci/full` tells them from other ignored tests by this module's name.
 
 mod faulty;
+mod perfetto;
+mod report;

@@ -1,0 +1,130 @@
+// All that is known of one test: attempts, outputs, difference, command.
+
+function details(test, action) {
+  const evidence = data.evidence[test.index] ?? [];
+  const hasFailed = ["failed", "unexpected_pass", "flaky"].includes(test.category);
+  return h(
+    "article.details",
+    h(
+      "header",
+      h(
+        "h2",
+        h("span.muted", breakable(test.directory)),
+        test.file,
+        test.variant && h("span.muted", ` (${test.variant})`),
+      ),
+      badge(test.verdict),
+      action,
+    ),
+    evidence.length === 0 && test.message && h(`p.note.${toneOf(test.verdict)}`, test.message),
+    evidence.length === 0 &&
+      hasFailed &&
+      h(
+        "p.muted",
+        "Too many tests failed for this file to hold all outputs and reasons. ",
+        h("code", "runner runs replay --show-output=failed"),
+        " has them.",
+      ),
+    evidence.map((attempt, index) =>
+      evidence.length === 1
+        ? attemptEvidence(attempt)
+        : h(
+            "details",
+            index === 0 ? { open: "" } : {},
+            h("summary", attempt.title),
+            attemptEvidence(attempt),
+          ),
+    ),
+    test.spans.length > 0 && attemptTable(test),
+  );
+}
+
+function attemptEvidence(attempt) {
+  const block = (title, content, action) =>
+    h("div.block", h("header", h("h3", title), action), h("pre", { tabindex: 0 }, content));
+  return h(
+    "div.stack",
+    h(`p.note.${toneOf(attempt.verdict)}`, attempt.message),
+    attempt.difference && block("Difference", differenceLines(attempt.difference)),
+    attempt.stderr && block("Standard error", coloured(attempt.stderr)),
+    attempt.stdout && block("Standard output", coloured(attempt.stdout)),
+    attempt.command &&
+      block("Command", attempt.command, h("button", { onclick: copyBlock, "aria-live": "polite" }, "Copy")),
+  );
+}
+
+async function copyBlock({ target }) {
+  const text = target.closest(".block").querySelector("pre");
+  try {
+    await navigator.clipboard.writeText(text.textContent);
+    target.textContent = "Copied";
+  } catch {
+    // A page that came by plain HTTP has no clipboard.
+    getSelection().selectAllChildren(text);
+    target.textContent = "Selected";
+  }
+}
+
+function differenceLines(difference) {
+  return difference
+    .trimEnd()
+    .split("\n")
+    .map((line, index) => {
+      // The first two lines name the files.
+      const tone = index < 2 ? "neutral" : { "+": "good", "-": "bad", "@": "neutral" }[line[0]];
+      return h(tone ? `span.line.toned.${tone}` : "span.line", line);
+    });
+}
+
+/** Shows the eight basic colours of terminals, in shades that are readable here. Other styles are dropped. */
+function coloured(text) {
+  let colour = 0;
+  return text.split(/\x1b\[([\d;:]*)m/).map((part, index) => {
+    if (index % 2 === 0) return colour ? h(`span.ansi-${colour}`, part) : part;
+    const codes = part.split(";").map(Number);
+    while (codes.length > 0) {
+      const code = codes.shift();
+      if (code === 38 || code === 48) codes.splice(0, codes[0] === 5 ? 2 : 4);
+      if (code === 0 || code === 38 || code === 39) colour = 0;
+      else if ((code >= 30 && code <= 37) || (code >= 90 && code <= 97)) colour = code % 10;
+    }
+    return null;
+  });
+}
+
+function attemptTable(test) {
+  const time = (micros) => (micros ? duration(micros) : "–");
+  const row = (span) =>
+    h(
+      "tr",
+      h("td", span.verdict ? badge(span.verdict) : h("span.muted", "not counted")),
+      h("td.breaks", span.machine),
+      h(
+        "td.number",
+        h(
+          "a",
+          { href: address("timeline", { test: test.index, at: span.start }), title: "Show in the timeline" },
+          duration(span.start),
+        ),
+      ),
+      h("td.number.wide", time(span.queued)),
+      h("td.number", time(span.end - span.start)),
+      h("td.number.wide", time(span.transfer)),
+    );
+  return h(
+    "table",
+    h(
+      "thead",
+      h(
+        "tr",
+        h("th", "Attempt"),
+        h("th", "Machine"),
+        h("th.number", "Start"),
+        h("th.number.wide", "Queued"),
+        h("th.number", "Ran"),
+        h("th.number.wide", "Transfer"),
+      ),
+    ),
+    h("tbody", test.spans.toSorted((a, b) => a.start - b.start).map(row)),
+  );
+}

@@ -1,0 +1,82 @@
+// Making elements, and how numbers read. Text only ever becomes text nodes: the page's policy forbids innerHTML.
+
+/**
+ * Makes an element: h("p.note.bad", {title: "x", onclick}, "text", child, [more]).
+ * The attributes may be left out. Children that are null, undefined, false or "" are skipped.
+ */
+function h(selector, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const element = document.createElement(tag);
+  element.classList.add(...classes);
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    else if (name === "style") Object.assign(element.style, value);
+    else element.setAttribute(name, value);
+  }
+  return fill(element, children);
+}
+
+/** Replaces the children of an element, by the rules of h(). */
+function fill(element, ...children) {
+  element.replaceChildren(...children.flat(Infinity).filter((child) => child || child === 0));
+  return element;
+}
+
+const clamp = (value, least, most) => Math.max(least, Math.min(most, value));
+const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
+const number = (count) => String(count).replace(/\B(?=(\d{3})+$)/g, ",");
+const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
+
+/** "0.4 ms", "12 ms", "1.25 s", "3 min 20 s". All times of the page are microseconds. */
+function duration(micros) {
+  if (micros < 9_950) return `${(micros / 1e3).toFixed(1)} ms`;
+  if (micros < 999_500) return `${Math.round(micros / 1e3)} ms`;
+  if (micros < 59_950_000) return `${(micros / 1e6).toFixed(micros < 9_995_000 ? 2 : 1)} s`;
+  const seconds = Math.round(micros / 1e6);
+  return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+}
+
+/** A bar that is filled to a fraction. It only repeats a number beside it. */
+function meter(fraction) {
+  return h("span.meter", { "aria-hidden": true }, h("span", { style: { width: `${100 * fraction}%` } }));
+}
+
+/** Lets the lines of a path break after its slashes. */
+function breakable(path) {
+  return path.split(/(?<=\/)/).map((part) => [part, h("wbr")]);
+}
+
+function searchField(value, oninput) {
+  return h("input", {
+    type: "search",
+    value,
+    oninput,
+    placeholder: "Search  ( / )",
+    "aria-label": "Search",
+    spellcheck: false,
+  });
+}
+
+/** Returns a function that tells whether a text has all words of a query, in any case. */
+function matcher(query) {
+  const words = query.toLowerCase().split(/\s+/);
+  return (text) => {
+    const lower = text.toLowerCase();
+    return words.every((word) => lower.includes(word));
+  };
+}
+
+/** Returns a handler of keydown for a table of keys. It leaves the browser's own shortcuts alone. */
+function keys(actions) {
+  return (event) => {
+    if (event.ctrlKey || event.metaKey || event.altKey || !Object.hasOwn(actions, event.key)) return;
+    event.preventDefault();
+    actions[event.key](event);
+  };
+}
+
+/** The address of a view in a state, such as #tests?q=array. */
+function address(view, state) {
+  return `#${view}?${new URLSearchParams(Object.entries(state).filter(([, value]) => (value ?? "") !== ""))}`;
+}

@@ -1,0 +1,105 @@
+// The verdict at the top, and the tabs. The address holds the view and its state, so it can be passed on.
+
+const FAILURES = Object.keys(CATEGORIES).filter((key) => CATEGORIES[key].tone === "bad");
+const failures = sum(FAILURES, (key) => data.counts[key]);
+const anyRan = machines.some((machine) => machine.slots.length > 0);
+
+/** The views that have something to show. The first one is open at the start. */
+const VIEWS = [
+  failures > 0 && {
+    key: "failures",
+    title: "Failures",
+    count: failures,
+    tone: "bad",
+    show: testsView(FAILURES),
+  },
+  data.counts.flaky > 0 && {
+    key: "flaky",
+    title: "Flaky",
+    count: data.counts.flaky,
+    tone: "warn",
+    show: testsView(["flaky"]),
+  },
+  { key: "timeline", title: "Timeline", show: (view) => new Timeline(view) },
+  anyRan && { key: "slowest", title: "Slowest", show: slowestView },
+  data.conformance && { key: "test262", title: "test262", show: conformanceView },
+  data.changes && {
+    key: "changes",
+    title: "Changes",
+    count: sum(data.changes.lists, ([, rows]) => rows.length),
+    tone: "neutral",
+    show: changesView,
+  },
+  { key: "tests", title: "All tests", show: testsView(Object.keys(CATEGORIES)) },
+].filter(Boolean);
+
+function overview() {
+  const present = Object.entries(CATEGORIES)
+    .map(([key, category]) => ({ key, count: data.counts[key], ...category }))
+    .filter(({ count }) => count > 0);
+  const link = ({ key, tone, count, label }) =>
+    h(`a.key.${tone}`, { href: address("tests", { only: key }) }, h("strong", number(count)), ` ${label}`);
+  const engines = data.facts.filter(([name]) => name === "Engine").map(([, engine]) => engine);
+  const { tone, text } = data.headline;
+  return [
+    h("p.muted", h("strong.brand", "Flotilla"), [data.run, ...engines, duration(data.elapsed)].join(" · ")),
+    h(`h1.${tone}`, h("span.sign", { "aria-hidden": true }), text.replace(/^\d+/, number)),
+    data.warning && h("p.note.warn", data.warning),
+    h(
+      "div.shares",
+      { "aria-hidden": true },
+      present.map(({ tone, count }) => h(`span.${tone}`, { style: { flexGrow: count } })),
+    ),
+    h("p.legend", present.map(link)),
+  ];
+}
+
+const tabs = VIEWS.map(({ key, title, count, tone }) =>
+  h("a", { href: `#${key}` }, title, count > 0 && h(`span.badge.${tone}`, number(count))),
+);
+const main = h("main.wrap.stack", { tabindex: -1 });
+let closing = new AbortController();
+let replacing;
+
+/** Replaces the address once the user pauses: browsers stop pages that do so as often as a key repeats. */
+function replaceAddress(hash) {
+  const before = location.hash;
+  clearTimeout(replacing);
+  replacing = setTimeout(() => location.hash === before && history.replaceState(null, "", hash), 150);
+}
+
+function route() {
+  const [wanted, query] = location.hash.slice(1).split("?");
+  const current = VIEWS.find((view) => view.key === wanted) ?? VIEWS[0];
+  tabs.forEach((tab, index) => {
+    tab.ariaCurrent = VIEWS[index] === current ? "page" : null;
+  });
+  // The link that was followed is about to vanish.
+  if (main.contains(document.activeElement)) main.focus();
+  closing.abort();
+  closing = new AbortController();
+  main.dataset.view = current.key;
+  current.show({
+    element: fill(main),
+    state: Object.fromEntries(new URLSearchParams(query)),
+    remember: (state) => replaceAddress(address(current.key, state)),
+    closed: closing.signal,
+  });
+}
+
+document.title = `${data.headline.text} · ${data.run}`;
+document.getElementById("fallback").replaceWith(
+  h("header.top", h("div.wrap.stack", overview(), h("nav", { "aria-label": "Views" }, tabs))),
+  main,
+  h(
+    "footer.wrap",
+    h(
+      "dl",
+      data.facts.map(([name, value]) => [h("dt", name), h("dd", value)]),
+    ),
+  ),
+);
+addEventListener("hashchange", route);
+const onShortcut = keys({ "/": () => main.querySelector("input")?.select() });
+addEventListener("keydown", (event) => event.target.matches("input") || onShortcut(event));
+route();

@@ -1,0 +1,74 @@
+// The run, unpacked from the rows that data.rs writes.
+
+const data = JSON.parse(document.getElementById("data").textContent);
+
+/** The categories of tests, the most urgent first. */
+const CATEGORIES = {
+  failed: { label: "failed", tone: "bad" },
+  unexpected_pass: { label: "passed unexpectedly", tone: "bad" },
+  infra_error: { label: "could not be finished", tone: "bad" },
+  flaky: { label: "flaky", tone: "warn" },
+  passed: { label: "passed", tone: "good" },
+  expected_failure: { label: "failed as expected", tone: "known" },
+  skipped: { label: "skipped", tone: "neutral" },
+  not_run: { label: "without a verdict", tone: "neutral" },
+};
+
+function toneOf(verdict) {
+  if (["FAIL", "CRASH", "TIMEOUT", "XPASS", "ERROR"].includes(verdict)) return "bad";
+  if (verdict.startsWith("XFAIL")) return "known";
+  return { PASS: "good", FLAKY: "warn" }[verdict] ?? "neutral";
+}
+
+const badge = (verdict) => h(`span.badge.${toneOf(verdict)}`, verdict || "NONE");
+const fullName = (test) => test.directory + test.file + (test.variant && ` (${test.variant})`);
+
+/** A test's path on one line. If there is no room, its beginning is cut: the end tells tests apart. */
+function shortName(test) {
+  return h(
+    "span.name",
+    { title: fullName(test) },
+    h("bdi", { dir: "ltr" }, h("span.muted", test.directory), test.file),
+  );
+}
+
+const tests = data.tests.map((row, index) => ({
+  index,
+  directory: data.texts[row[0]],
+  file: data.texts[row[1]],
+  variant: data.texts[row[2]],
+  category: data.texts[row[3]],
+  verdict: data.texts[row[4]],
+  message: data.texts[row[5]],
+  spans: [],
+  time: 0,
+}));
+
+/** Each machine has slots, and each slot the spans of its attempts in the order of time. */
+const machines = data.machines.map((machine) => ({
+  ...machine,
+  slots: machine.slots.map((rows, slot) => {
+    let end = 0;
+    return rows.map((row) => {
+      const test = tests[row[0]];
+      const start = end + row[1];
+      end = start + row[2];
+      const verdict = data.texts[row[3]];
+      const tone = verdict && test.category === "flaky" ? "warn" : toneOf(verdict);
+      const span = {
+        test,
+        machine: machine.name,
+        slot,
+        start,
+        end,
+        verdict,
+        tone,
+        queued: row[4],
+        transfer: row[5],
+      };
+      test.spans.push(span);
+      if (verdict) test.time += end - start;
+      return span;
+    });
+  }),
+}));

@@ -1,0 +1,229 @@
+//! The HTML report of a run.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::browser::Browser;
+use crate::kit::runner;
+use crate::machine::Machine;
+use crate::support::{Fixture, test262};
+
+/// Writes a report and opens it. Returns the time from then until the page is painted.
+fn open_report(browser: &mut Browser, tree: &Fixture, args: &str) -> Duration {
+    runner(tree, &format!("runs report --html report.html {args}"), 0);
+    let start = Instant::now();
+    browser.open_file(&tree.path("report.html"));
+    painted(browser);
+    start.elapsed()
+}
+
+fn painted(browser: &mut Browser) {
+    browser.eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
+}
+
+fn go_to(browser: &mut Browser, view: &str) {
+    browser.click(&format!("nav a[href='#{view}']"));
+    browser.wait_for(&format!("document.querySelector('main').dataset.view == '{view}'"));
+    painted(browser);
+}
+
+#[track_caller]
+fn assert_shows(browser: &mut Browser, selector: &str, parts: &[&str]) {
+    let text = browser.text(selector);
+    for part in parts {
+        assert!(text.contains(part), "{selector} lacks {part:?}:\n{text}");
+    }
+}
+
+/// Takes pictures of every view. None may be too wide, cause an error or request anything.
+fn look_at_all_views(browser: &mut Browser, name: &str) {
+    let views = browser.eval("[...document.querySelectorAll('nav a')].map((tab) => tab.hash.slice(1))");
+    for (width, dark) in [(1280, false), (400, true)] {
+        browser.viewport(width, 800);
+        browser.dark(dark);
+        for view in views.as_array().unwrap().iter().filter_map(Value::as_str) {
+            go_to(browser, view);
+            assert!(!browser.scrolls_sideways(), "{view} at {width}");
+            browser.screenshot(&format!("report-{name}-{view}-{width}"));
+        }
+    }
+    assert_eq!(browser.errors(), [""; 0]);
+    let requests = browser.requests();
+    assert!(requests.iter().all(|url| url.ends_with("/report.html")), "{requests:?}");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
+    let Some(mut browser) = Browser::start() else { return };
+    let tree = Fixture::with(&[("passes", "true"), ("breaks", "true"), ("wavers", "true"), ("goes", "true")]);
+    tree.file("test/message/differs.js", "echo actual");
+    tree.file("test/message/differs.out", "wanted\n");
+    tree.file("test/message/message.status", "[\n]\n");
+    let args = ["--rerun-failures-count=1", "mjsunit", "message"];
+    tree.run(&args);
+    tree.test("breaks", "echo to stdout; echo to stderr >&2; false");
+    tree.test("wavers", "[ -e seen ] || { touch seen; echo not today; false; }");
+    fs::remove_file(tree.path("test/mjsunit/goes.js")).unwrap();
+    tree.run(&args);
+    let browser = &mut browser;
+    open_report(browser, &tree, "");
+    assert_shows(browser, ".top", &["2 tests failed", "1 flaky", "1 passed", "run 2"]);
+    assert_shows(browser, ".details", &["message/differs", "-wanted", "+actual"]);
+    for key in ["/", "Tab", "ArrowDown"] {
+        browser.press(key);
+    }
+    assert_shows(browser, ".details", &["got FAIL", "to stdout", "to stderr", "out/d8", "breaks.js"]);
+
+    browser.wait_for("location.hash == '#failures?test=1'");
+    let address = browser.eval("location.href");
+    go_to(browser, "flaky");
+    assert_shows(browser, ".details", &["mjsunit/wavers", "not today", "Attempt 2: PASS"]);
+    browser.open(address.as_str().unwrap());
+    assert_shows(browser, "[data-view=failures] .details", &["mjsunit/breaks"]);
+    browser.click(".details table a");
+    assert_shows(browser, "[data-view=timeline] .details", &["mjsunit/breaks"]);
+    go_to(browser, "changes");
+    assert_shows(browser, "main", &["run 1", "1 newly failing, 1 no longer run", "was PASS", "goes"]);
+    go_to(browser, "slowest");
+    assert_shows(browser, ".columns > :last-child", &["mjsunit/\t3", "message/\t1"]);
+    look_at_all_views(browser, "failed");
+
+    browser.javascript(false);
+    browser.open_file(&tree.path("report.html"));
+    assert_shows(browser, "body", &["4 tests: 1 passed, 2 failed, 1 flaky"]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
+    let Some(mut browser) = Browser::start() else { return };
+    let (peer, own, tree) = (Machine::new(), Machine::new(), test262::checkout());
+    peer.done(&["approve", &own.pem()]);
+    own.done(&["approve", &peer.pem()]);
+    peer.start(&["--set", "work.jobs=1"]);
+    let address = peer.ports().unwrap().work.to_string();
+    let mut run = tree.command(&["--local-jobs=0", "--peer", &address]);
+    run.env("FLOTILLA_HOME", own.path("")).env_remove("LD_LIBRARY_PATH").output().unwrap();
+    let browser = &mut browser;
+    open_report(browser, &tree, "");
+    go_to(browser, "test262");
+    let passed = test262::verdicts().filter(|(_, passes)| *passes).count();
+    let total = format!("{passed} of {}", test262::verdicts().count());
+    assert_shows(browser, "main", &[&total, "built-ins/Array", "ES2015", "cross-realm\t1\t–\t100.0 %"]);
+
+    go_to(browser, "timeline");
+    assert_shows(browser, "main", &[&address, "in 1 slot", "got ready"]);
+    browser.press("/");
+    browser.type_text("array/only-strict");
+    browser.press("Enter");
+    assert_shows(browser, ".details", &["only-strict", &address]);
+    for _ in 0..10 {
+        browser.click("[aria-label='Zoom in']");
+    }
+    assert_shows(browser, ".range", &[" of "]);
+    for key in ["Tab", "Tab", "Escape"] {
+        browser.press(key);
+    }
+    browser.wait_for("!document.querySelector('.details')");
+    browser.click(".machine canvas");
+    assert_shows(browser, ".details", &["only-strict"]);
+    painted(browser);
+    let pixel = "const canvas = document.querySelector('.machine canvas');
+                 const [red, green] = canvas.getContext('2d').getImageData(canvas.width / 2, 4, 1, 1).data;
+                 green > red + 50";
+    assert_eq!(browser.eval(pixel), true, "a test that passed is green");
+    browser.press("ArrowLeft");
+    assert!(!browser.text(".details").contains("only-strict"));
+    look_at_all_views(browser, "test262");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn names_and_outputs_cannot_become_markup() {
+    let Some(mut browser) = Browser::start() else { return };
+    let markup = "</script><!--<script>alert(1)</script><img src=//elsewhere.invalid/a>&amp;";
+    let script = format!(r"printf '{markup}\033[31mred\033[0m\033]0;title\007\377%0900d' 0; false");
+    let tree = Fixture::with(&[("<img src=a onerror=alert(1)>\x1b[1m\u{202e}\"'", &script)]);
+    tree.run(&[]);
+    let browser = &mut browser;
+    open_report(browser, &tree, "");
+    assert_shows(browser, ".details h2", &[r"<img src=a onerror=alert(1)>\x1b[1m\u{202e}"]);
+    assert_shows(browser, ".details pre", &[markup, r"red\x1b]0;title\x07\xff"]);
+    assert_eq!(browser.text(".ansi-1"), "red");
+    assert_eq!(browser.eval("[document.images.length, document.scripts.length]"), json!([0, 2]));
+    look_at_all_views(browser, "hostile");
+    let forbidden = "fetch('data:,').then(() => false, () => true)";
+    assert_eq!(browser.eval(forbidden), true, "the policy is in force");
+}
+
+const MANY: u64 = 80_000;
+
+/// Runs a test, and writes a log in which [`MANY`] do the same in 32 slots, each with a name and a reason of its own.
+fn multiply(tree: &Fixture, script: &str, log: &str) {
+    tree.test("one", script);
+    let real = tree.run(&["--events", "-"]).stdout();
+    let line =
+        |kind| serde_json::from_str::<Value>(real.lines().find(|line| line.contains(kind)).unwrap()).unwrap();
+    let [first, mut result, mut last] = ["run_started", "test_finished", "run_finished"].map(line);
+    let mut log = BufWriter::new(File::create(tree.path(log)).unwrap());
+    writeln!(log, "{first}").unwrap();
+    for test in 0..MANY {
+        let name = format!("language/expressions/class-{}/async-private-gen-meth-static-{test}", test / 50);
+        if result["as_expected"] == false {
+            result["reason"] = format!("Expected a TypeError in {name}, but nothing was thrown").into();
+        }
+        result["key"] = format!("{test:x}").into();
+        result["test"]["name"] = name.into();
+        result["peer"] = format!("peer-{}", test % 4).into();
+        result["elapsed_ns"] = ((test + 32) * 2_000_000).into();
+        result["process"]["duration_ns"] = (57_000_000 + test % 7000 * 1000).into();
+        (result["queued_ns"], result["transfer_ns"]) = (45_678_000.into(), 12_345_000.into());
+        writeln!(log, "{result}").unwrap();
+    }
+    last["counts"]
+        .as_object_mut()
+        .unwrap()
+        .values_mut()
+        .filter(|count| **count == 1)
+        .for_each(|count| *count = MANY.into());
+    writeln!(log, "{last}").unwrap();
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
+    let Some(mut browser) = Browser::start() else { return };
+    let (browser, tree) = (&mut browser, Fixture::new());
+    multiply(&tree, "true", "passing");
+    multiply(&tree, "seq 100; false", "failing");
+    for (name, args) in [("passing", "passing"), ("failing", "failing --against passing")] {
+        browser.open("about:blank");
+        browser.viewport(1280, 800);
+        // The limit is on the time that the page computes, which does not depend on the machine's load.
+        browser.tools.call("Performance.enable", json!({"timeDomain": "threadTicks"}));
+        let waited = open_report(browser, &tree, args);
+        let metrics = browser.tools.call("Performance.getMetrics", json!({}));
+        browser.tools.call("Performance.disable", json!({}));
+        let tasks = metrics["metrics"].as_array().unwrap().iter().find(|one| one["name"] == "TaskDuration");
+        let computed = tasks.unwrap()["value"].as_f64().unwrap();
+        let size = fs::metadata(tree.path("report.html")).unwrap().len();
+        println!("{name}: {size} bytes, painted after {waited:.2?}, {computed:.2} s of CPU");
+        assert!(size < 15_000_000 && (0.01..2.0).contains(&computed));
+
+        go_to(browser, "tests");
+        assert_shows(browser, ".status", &["80,000 tests"]);
+        for key in ["/", "Tab", "End"] {
+            browser.press(key);
+        }
+        assert_shows(browser, "[aria-posinset='80000']", &["static-49999"]);
+        assert!(browser.eval("document.querySelectorAll('*').length").as_u64() < Some(1000));
+        browser.press("/");
+        browser.type_text("static-71234");
+        assert_shows(browser, ".details", &["static-71234", "peer-2"]);
+        look_at_all_views(browser, name);
+    }
+}
