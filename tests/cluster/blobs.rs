@@ -115,7 +115,12 @@ fn blob(cluster: &Cluster, digest: &Digest) -> PathBuf {
 }
 
 /// Makes the peer forget the blob: deletes it from the peer's store, and deletes the client's workspace.
-fn forget(cluster: &Cluster, digest: &Digest) {
+async fn forget(cluster: &Cluster, digest: &Digest) {
+    // The last job writes to its workspace until it is cleaned up.
+    let (mut daemon, mut polls) = (cluster.client(PEER).await, Polls::new());
+    while daemon.overview().await.unwrap().load.waiting > 0 {
+        assert!(polls.next().await, "the job is not cleaned up");
+    }
     let text = digest.to_string();
     let path = cluster.peers[PEER].home().path().join("blobs").join(&text[..2]).join(&text[2..]);
     fs::remove_file(path).unwrap();
@@ -138,7 +143,7 @@ async fn a_blob_comes_from_a_peer_as_long_as_the_job_there_lasts() {
     next.ready(&shipped.0).await;
     assert_eq!(next.wanted, 0);
     // The ticket is for a job that is over.
-    forget(&cluster, &shipped.2);
+    forget(&cluster, &shipped.2).await;
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     cluster.end().await;
 }
@@ -153,7 +158,7 @@ async fn what_cannot_be_fetched_comes_from_the_client() {
     for holder in [HOLDER, CLIENT] {
         let key = cluster.peers[holder].fingerprint;
         assert_eq!(told_of(&cluster, &shipped, key, working.exporter).await, Came::FromClient);
-        forget(&cluster, &shipped.2);
+        forget(&cluster, &shipped.2).await;
     }
     cluster.end().await;
 }
@@ -171,7 +176,7 @@ async fn a_holder_that_sends_something_else_is_found_out() {
     fs::write(&path, vec![7; 3_000_000]).unwrap();
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     // The holder's file ends in the middle of the blob.
-    forget(&cluster, &shipped.2);
+    forget(&cluster, &shipped.2).await;
     fs::write(&path, &noise(3_000_000)[..1_500_000]).unwrap();
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
     cluster.end().await;
@@ -186,7 +191,7 @@ async fn strangers_get_no_blob() {
     working.ready(&shipped.0).await;
     // Neither trusts the other.
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
-    forget(&cluster, &shipped.2);
+    forget(&cluster, &shipped.2).await;
     // The peer trusts the holder, which does not trust it.
     cluster.approve(PEER, HOLDER).await;
     let mut polls = Polls::new();
