@@ -97,6 +97,19 @@ async fn the_log_names_the_first_tests_that_cannot_be_started_and_why() {
     assert!(["plain1", "bin/plain", "not executable"].iter().all(|part| lines[1].contains(part)), "{log}");
 }
 
+/// Regression: the count was up to a second old.
+#[actix_rt::test]
+async fn status_counts_a_test_from_its_start_to_its_end() {
+    let (peer, _own, mut client) = connected("").await;
+    client.ready(&Files::new(&[("long", "exec sleep 1000")])).await;
+    client.say(WorkMessage::Assign(vec![lease(1, "long")]));
+    client.started(1).await;
+    assert!(peer.done(&["status"]).contains(": 1 running"));
+    client.say(WorkMessage::Withdraw(vec![1]));
+    client.endings(1).await;
+    assert!(peer.done(&["status"]).contains(": 0 running"));
+}
+
 #[actix_rt::test]
 async fn no_test_outlives_a_daemon_that_is_killed() {
     let (peer, own, mut client) = connected("").await;

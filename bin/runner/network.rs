@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_actors::Reporter;
 use flotilla_actors::content::engine::survey;
 use flotilla_actors::content::inputs::{Placed, Selection};
 use flotilla_actors::execution::pool::Permits;
 use flotilla_actors::kit::{Endpoint, unix_seconds};
 use flotilla_actors::net::link::Timing;
-use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession};
+use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession, ProgressReporter};
 use flotilla_actors::run::history::DurationEstimates;
 use flotilla_actors::run::scheduler::INFRA_RETRIES;
 use flotilla_actors::trust::identity::{Home, Identity};
@@ -117,6 +118,12 @@ impl Network {
     /// Returns the permits for HEAVY tests and groups, if the local daemon answers.
     pub fn permits(&self, max_heavy: usize) -> Option<Arc<Permits>> {
         self.daemon.as_ref().map(|(daemon, _)| daemon.permits(max_heavy))
+    }
+
+    /// Returns the reporter that tells the local daemon how far the run is, if it answers.
+    pub fn progress(&self, root: &Path) -> Option<Box<dyn Reporter>> {
+        let (daemon, _) = self.daemon.as_ref()?;
+        Some(Box::new(ProgressReporter::new(daemon.clone(), root)))
     }
 
     /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.

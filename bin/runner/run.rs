@@ -138,6 +138,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         let mut recording = run.logs.start(store, &mut files, &|| encoder(&run, &context, jobs))?;
         // After the reporters that write the files of failed tests, which the log names.
         reporters.extend(recording.writer.as_ref().map(LogWriter::reporter));
+        reporters.extend(network.progress(root));
         // Without a reader, a run that writes nothing else is of no use to anybody.
         let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;
         let signals = run.signals;

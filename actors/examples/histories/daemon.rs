@@ -257,6 +257,7 @@ impl Daemon {
                     }
                 }
                 Handovers { .. } => unreachable!("no key is rotated"),
+                Watch(..) => unreachable!("nobody watches"),
                 Listed { from, serials } => {
                     let serials = serials.into_iter().map(|listed| (listed.issuer, listed.serial)).collect();
                     room.post(Step::Trust(trust::Input::Listed { from, serials }));

@@ -187,7 +187,9 @@ impl Node {
                 self.outputs.push(Output::Link(effect));
                 return None;
             }
-            Effect::Handovers { .. } | Effect::Twin(_) | Effect::Load { .. } => return None,
+            Effect::Handovers { .. } | Effect::Twin(_) | Effect::Watch(..) | Effect::Load { .. } => {
+                return None;
+            }
         })
     }
 

@@ -21,6 +21,7 @@
 //! | [`work`] | the Work port: runners of peers |
 //! | `settings` | the settings of a daemon |
 //! | `start` | [`Daemon`]: from a home directory to open ports, and back |
+//! | `observer` | [`Observer`]: read access for the page |
 //! | `descriptors` | how many connections each port can afford |
 //! | `load` | the load of the system |
 //! | `event` | the events that end a daemon |
@@ -33,6 +34,7 @@ mod descriptors;
 mod event;
 mod load;
 pub mod local;
+mod observer;
 pub mod pairing;
 pub mod registry;
 mod settings;
@@ -43,5 +45,6 @@ mod tests;
 pub mod work;
 
 pub use event::DaemonEvent;
+pub use observer::Observer;
 pub use settings::{Route, Settings, UdpSettings};
 pub use start::{Addresses, Daemon, StartError};

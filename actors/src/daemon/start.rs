@@ -15,6 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use super::descriptors::PortQuotas;
 use super::event::DaemonEvent;
 use super::load::average;
+use super::observer::Observer;
 use super::settings::{Settings, UdpSettings};
 use crate::content::cleaning::Retention;
 use crate::daemon::local::{self, DaemonInfo, LocalDependencies, LocalHandler};
@@ -173,6 +174,7 @@ impl Daemon {
             settings: with_memory_board(home, settings.work_settings),
             confinement,
             dialler: ports.work.dialler(tls.workers, &registry),
+            activity: status.clone().recipient(),
         };
         let (load, work_watch) = (local.address().recipient(), watch("WorkHandler"));
         let work = work.run(WorkHandler::new(ports.work.listening, work_dependencies, load, work_watch));
@@ -224,6 +226,11 @@ impl Daemon {
     /// Returns the actor that keeps trust, for direct use without a link.
     pub fn trust(&self) -> &Addr<TrustStore> {
         &self.trust
+    }
+
+    /// Returns read access to the daemon's state.
+    pub fn observer(&self) -> Observer {
+        Observer { status: self.local.clone().recipient(), activities: self.status.clone().recipient() }
     }
 
     /// Waits for the event that ends the daemon.

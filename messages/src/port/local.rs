@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::activity::{Activities, RunProgress};
 use super::status::Load;
 use crate::pairing::PairingCode;
 use crate::{Fingerprint, TestCase};
@@ -35,6 +36,10 @@ pub enum Question {
         /// The last fingerprint of the previous page; `None`: start at the first.
         after: Option<Fingerprint>,
     },
+    /// What this machine and its neighbours are doing. Neighbours report only while this is asked every few seconds.
+    Activities,
+    /// The sender's run has come this far. It counts as going on until this link ends.
+    InformProgress(RunProgress),
     /// Trust this Ed25519 public key.
     Approve {
         /// The key's 32 bytes.
@@ -202,6 +207,8 @@ pub enum PairingEvent {
 pub enum Answer {
     /// To [`Question::Overview`].
     Overview(Box<Overview>),
+    /// To [`Question::Activities`].
+    Activities(Box<Activities>),
     /// To [`Question::Peers`].
     Peers {
         /// At most [`PEERS_A_PAGE`].

@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use super::activity::Activity;
 use crate::Fingerprint;
 use crate::handover::{HANDOVER_SIZE, MOST_HANDOVERS};
 use crate::pairing::PairingMessage;
@@ -54,6 +55,19 @@ pub enum StatusMessage {
     Twin(IpAddr),
     /// A message between machines that are being paired.
     Pairing(PairingMessage),
+    /// A message for people who watch the cluster.
+    Watch(WatchMessage),
+}
+
+/// A message about what a machine is doing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WatchMessage {
+    /// Send your activity now, and whenever it changes, at most once a second.
+    Begin,
+    /// Stop sending it.
+    End,
+    /// The sender's activity. The receiver [cuts](Activity::sanitized) it to the limits.
+    Activity(Box<Activity>),
 }
 
 /// The serial of one key's statement.
@@ -90,7 +104,7 @@ impl StatusMessage {
             Self::Handovers { handovers, .. } => handovers.len() <= MOST_HANDOVERS * HANDOVER_SIZE,
             // The reader of a statement checks its length first.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
-            Self::Ping | Self::Pong | Self::Twin(_) => true,
+            Self::Ping | Self::Pong | Self::Twin(_) | Self::Watch(_) => true,
         }
     }
 }

@@ -23,8 +23,10 @@ use crate::daemon::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairing
 use crate::daemon::registry::{
     GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, ServiceReport, Unresponsive,
 };
-use crate::daemon::status::{GetListenerState, ListenerState, OwnLoad, StatusHandler};
-use crate::daemon::work::{ClaimPermits, Claimed, ClientLoad, CountClients, Drain, DrainAndEnd, WorkHandler};
+use crate::daemon::status::{GetActivities, GetListenerState, ListenerState, OwnLoad, StatusHandler};
+use crate::daemon::work::{
+    ClaimPermits, Claimed, ClientLoad, Drain, DrainAndEnd, GetClientLoad, OwnRun, WorkHandler,
+};
 use crate::history::{DurationStore, Restored, Stored};
 use crate::kit::DeathWatch;
 use crate::net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, RefusedConnection, SendMessage};
@@ -65,6 +67,11 @@ pub struct LocalDependencies {
     pub average: fn() -> Option<u32>,
 }
 
+/// Asks for the daemon's view of itself and of all peers.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "(Overview, Vec<PeerView>)")]
+pub struct GetStatus;
+
 /// Closes all links with Bye, accepts no new ones, and ends the actor.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
@@ -98,7 +105,6 @@ struct LocalClient {
 /// Data from other actors from which an answer is made.
 enum Gathered {
     Peers(PeerSnapshot),
-    Overview(PeerSnapshot, [Option<ListenerState>; 2], u16),
     Trust(Result<CommandOutcome, CommandError>),
     Answer(Answer),
 }
@@ -153,6 +159,11 @@ impl LocalHandler {
     fn question(&mut self, link: LinkId, question: Question) -> Option<ResponseActFuture<Self, Gathered>> {
         let answer = match question {
             Question::Overview => return Some(self.ask_overview()),
+            Question::Activities => return Some(self.ask_activities()),
+            Question::InformProgress(progress) => {
+                self.dependencies.work.do_send(OwnRun(link, Some(progress)));
+                Answer::Done
+            }
             Question::Peers { after: None } => {
                 let shown = self.dependencies.registry.send(GetPeers);
                 return Some(Box::pin(wrap_future(shown).map(|shown, _: &mut Self, _| {
@@ -292,17 +303,36 @@ impl LocalHandler {
         }))
     }
 
-    fn ask_overview(&self) -> ResponseActFuture<Self, Gathered> {
+    fn ask_status(&self) -> ResponseActFuture<Self, (Overview, Vec<PeerView>)> {
         let LocalDependencies { registry, status, work, .. } = &self.dependencies;
         let (shown, status, gates) =
             (registry.send(GetPeers), status.send(GetListenerState), work.send(GetListenerState));
-        let waiting = work.send(CountClients);
+        let clients = work.send(GetClientLoad);
         let asked = async move {
             let shown = shown.await.unwrap_or_else(|_| empty_snapshot());
             let gates = [gates.await.unwrap_or_default(), status.await.unwrap_or_default()];
-            Gathered::Overview(shown, gates, waiting.await.unwrap_or_default())
+            (shown, gates, clients.await.unwrap_or_default())
         };
-        Box::pin(wrap_future(asked))
+        Box::pin(wrap_future::<_, Self>(asked).map(|(mut shown, gates, clients), this, _| {
+            let peers = std::mem::take(&mut shown.peers);
+            (this.overview(shown, gates, clients), peers)
+        }))
+    }
+
+    fn ask_overview(&self) -> ResponseActFuture<Self, Gathered> {
+        Box::pin(self.ask_status().map(|(own, _), _, _| Gathered::Answer(Answer::Overview(Box::new(own)))))
+    }
+
+    fn ask_activities(&self) -> ResponseActFuture<Self, Gathered> {
+        let asked = self.dependencies.status.send(GetActivities);
+        Box::pin(wrap_future(async {
+            Gathered::Answer(
+                asked
+                    .await
+                    .map(Box::new)
+                    .map_or_else(|_| refused("peerd is shutting down"), Answer::Activities),
+            )
+        }))
     }
 
     fn answer(&mut self, link: LinkId, asked: Gathered) {
@@ -312,9 +342,6 @@ impl LocalHandler {
                     client.peers = shown.peers;
                 }
                 self.first_page(link)
-            }
-            Gathered::Overview(shown, gates, waiting) => {
-                Answer::Overview(Box::new(self.overview(shown, gates, waiting)))
             }
             Gathered::Trust(Ok(CommandOutcome { changed, key, mut follows })) => {
                 follows.truncate(PEERS_A_PAGE);
@@ -341,7 +368,7 @@ impl LocalHandler {
         &self,
         shown: PeerSnapshot,
         [work, status]: [Option<ListenerState>; 2],
-        waiting: u16,
+        clients: ClientLoad,
     ) -> Overview {
         let mut local = self.listening.iter().map(ListenerState::from);
         let ports =
@@ -358,7 +385,7 @@ impl LocalHandler {
             platform: format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
             since: seconds(self.info.since),
             jobs: self.info.jobs,
-            load: self.host.load(waiting, (self.dependencies.average)()),
+            load: self.host.load(clients, (self.dependencies.average)()),
             ports,
             discovery: shown.heard,
             statement: shown.standings.statement,
@@ -440,11 +467,20 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
             LinkEvent::Ended(_) => {
                 self.links.remove(&link);
                 self.dependencies.work.do_send(ClaimPermits(link, Vec::new()));
+                self.dependencies.work.do_send(OwnRun(link, None));
                 self.host(host_load::Input::LinkEnded(link));
                 self.dependencies.pairing.do_send(EndPairing(link));
             }
         }
         Box::pin(ready(()))
+    }
+}
+
+impl Handler<GetStatus> for LocalHandler {
+    type Result = ResponseActFuture<Self, (Overview, Vec<PeerView>)>;
+
+    fn handle(&mut self, _: GetStatus, _: &mut Self::Context) -> Self::Result {
+        self.ask_status()
     }
 }
 

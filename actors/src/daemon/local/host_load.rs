@@ -56,12 +56,12 @@ impl HostLoad {
         Self { slots: Slots::new(jobs), client_load: ClientLoad::default() }
     }
 
-    /// Returns the current load. `waiting` is the number of clients from other hosts that are served or waiting.
+    /// Returns the load with these clients from other hosts.
     /// `average` is the system's load average in hundredths; it is rounded down to tenths, because every change is sent
     /// to other daemons.
-    pub fn load(&self, waiting: u16, average: Option<u32>) -> Load {
+    pub fn load(&self, clients: ClientLoad, average: Option<u32>) -> Load {
         let average = average.map(|average| average / 10 * 10);
-        let ClientLoad { running, draining, .. } = self.client_load;
+        let ClientLoad { running, draining, clients: waiting } = clients;
         Load { running, claimed: self.slots.claimed(), waiting, average, draining }
     }
 
@@ -94,7 +94,7 @@ impl HostLoad {
     }
 
     fn tell_peers(&self, average: Option<u32>, effects: &mut Vec<Effect>) {
-        effects.push(Effect::TellPeers(self.load(self.client_load.clients, average)));
+        effects.push(Effect::TellPeers(self.load(self.client_load, average)));
     }
 }
 
@@ -125,7 +125,7 @@ mod tests {
         fn everybody_knows_the_newest_numbers(jobs in 0..12_u16, inputs in prop::collection::vec((any::<Option<u16>>(), input()), 1..60)) {
             let mut host = HostLoad::new(jobs);
             let (mut claims, mut client_load) = (BTreeMap::new(), ClientLoad::default());
-            let (mut work, mut peers) = (0, host.load(0, None));
+            let (mut work, mut peers) = (0, host.load(client_load, None));
             for (average, input) in inputs {
                 let mut effects = Vec::new();
                 host.handle(average.map(u32::from), input, &mut effects);

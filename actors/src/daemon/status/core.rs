@@ -153,6 +153,12 @@ impl Core {
         self.links.values().filter(|live| !live.stranger).count()
     }
 
+    /// Returns one mutual link for each neighbour that responds.
+    pub fn responding(&self) -> BTreeMap<Fingerprint, LinkId> {
+        let links = self.links.iter().filter(|(_, live)| live.mutual && !live.closing && !live.suspected);
+        links.map(|(link, live)| (live.key, *link)).collect()
+    }
+
     fn of(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
         self.links.iter().filter(move |(_, live)| live.key == key && !live.stranger && !live.closing)
     }
@@ -287,6 +293,7 @@ impl Core {
             StatusMessage::Serials(serials) => effects.push(Effect::Listed { from: key, serials }),
             StatusMessage::Want(issuers) => effects.push(Effect::Wanted { link, issuers }),
             StatusMessage::Load(load) => effects.push(Effect::Load { key, load }),
+            StatusMessage::Watch(message) => effects.push(Effect::Watch(link, message)),
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
             StatusMessage::Pong => self.answered(link, key, effects),
             StatusMessage::Twin(host) => effects.push(Effect::Twin(Twin::Own { host, witness: Some(key) })),

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::LinkView;
-use flotilla_messages::port::status::{Load, Serial, StatusMessage};
+use flotilla_messages::port::status::{Load, Serial, StatusMessage, WatchMessage};
 use flotilla_messages::wire::Hello;
 use serde_bytes::ByteBuf;
 
@@ -152,6 +152,8 @@ pub enum Effect {
     },
     /// A key is in use in two places.
     Twin(Twin),
+    /// A trusted peer watches this machine over this link, or is watched.
+    Watch(LinkId, WatchMessage),
     /// A peer reports its load.
     Load {
         /// The key of the peer.

@@ -10,14 +10,16 @@ use actix::{
     Recipient, ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::{Activities, Activity};
 use flotilla_messages::port::local::LinkView;
-use flotilla_messages::port::status::{Load, StatusMessage};
+use flotilla_messages::port::status::{Load, StatusMessage, WatchMessage};
 use flotilla_messages::wire::Hello;
 
 use super::core::Core;
 use super::effect::{Effect, Input, Twin};
+use super::watching::Watching;
 use crate::daemon::{DaemonEvent, Route};
-use crate::kit::{DeathWatch, Endpoint};
+use crate::kit::{DeathWatch, Endpoint, unix_seconds};
 use crate::net::link::{
     ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, Occupancy, RefusedConnection,
     SendMessage, Settings, Tls,
@@ -27,6 +29,7 @@ use crate::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
 /// The actor that keeps the links between daemons.
 pub struct StatusHandler {
     core: Core,
+    watching: Watching,
     dialler: StatusDialler,
     trust: Addr<TrustStore>,
     reports: Recipient<LinkReport>,
@@ -113,6 +116,16 @@ pub struct Doubt(pub Fingerprint);
 #[rtype(result = "()")]
 pub struct OwnLoad(pub Load);
 
+/// The activity of this machine has changed.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct OwnActivity(pub Activity);
+
+/// Asks what this machine and its neighbours are doing.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Activities")]
+pub struct GetActivities;
+
 /// Closes all links with Bye, accepts no new ones, and ends the actor.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
@@ -156,7 +169,17 @@ impl StatusHandler {
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
         let (core, listening) = (Core::new(own, dialler.settings.hello.boot), Some(listening));
-        Self { core, dialler, trust, reports, pairing, links: BTreeMap::new(), listening, _watch: watch }
+        Self {
+            core,
+            watching: Watching::default(),
+            dialler,
+            trust,
+            reports,
+            pairing,
+            links: BTreeMap::new(),
+            listening,
+            _watch: watch,
+        }
     }
 
     /// Handles an input. The next message of the same link must not be read before the returned future is ready, so
@@ -214,6 +237,10 @@ impl StatusHandler {
             }
             Effect::Failed { key, hopeless } => self.reports.do_send(LinkReport::Failed { key, hopeless }),
             Effect::Twin(twin) => self.reports.do_send(LinkReport::Twin(twin)),
+            Effect::Watch(link, message) => {
+                let outbox = self.watching.message(unix_seconds(), link, message);
+                self.send_watch(outbox);
+            }
             Effect::Lost(key) => self.reports.do_send(LinkReport::Lost(key)),
             Effect::Shown { key, view } => self.reports.do_send(LinkReport::Shown { key, view }),
             Effect::Load { key, load } => self.reports.do_send(LinkReport::Load { key, load }),
@@ -227,6 +254,10 @@ impl StatusHandler {
             // If the actor is gone, the daemon ends anyway.
             let _ = heard.await;
         }))
+    }
+
+    fn send_watch(&self, outbox: Vec<(LinkId, WatchMessage)>) {
+        outbox.into_iter().for_each(|(link, message)| self.send(link, StatusMessage::Watch(message)));
     }
 
     /// Sends a message. The link limits what waits to be sent, and closes if its peer does not read.
@@ -284,6 +315,7 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
             LinkEvent::Recovered => Input::Silence { link, suspected: false },
             LinkEvent::Ended(end) => {
                 self.links.remove(&link);
+                self.watching.forget(link);
                 Input::Ended { link, end }
             }
         };
@@ -338,6 +370,25 @@ impl Handler<OwnLoad> for StatusHandler {
 
     fn handle(&mut self, OwnLoad(load): OwnLoad, context: &mut Self::Context) {
         self.input(Input::OwnLoad(load), context);
+    }
+}
+
+impl Handler<OwnActivity> for StatusHandler {
+    type Result = ();
+
+    fn handle(&mut self, OwnActivity(own): OwnActivity, _: &mut Self::Context) {
+        let outbox = self.watching.set_own(own);
+        self.send_watch(outbox);
+    }
+}
+
+impl Handler<GetActivities> for StatusHandler {
+    type Result = MessageResult<GetActivities>;
+
+    fn handle(&mut self, _: GetActivities, _: &mut Self::Context) -> Self::Result {
+        let (activities, outbox) = self.watching.look(unix_seconds(), self.core.responding());
+        self.send_watch(outbox);
+        MessageResult(activities)
     }
 }
 

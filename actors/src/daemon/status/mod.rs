@@ -5,6 +5,7 @@
 //! | `core` | which links are kept, what is sent first, how messages are handled: a state machine |
 //! | `bounds` | how many links a daemon with many peers has |
 //! | `effect` | the core's inputs and effects |
+//! | `watching` | the activity of neighbours and of the last hour, for people who watch |
 //! | `handler` | [`StatusHandler`], its shell: the listener, the links, and the actors that it notifies |
 
 mod bounds;
@@ -15,11 +16,12 @@ mod effect;
 mod handler;
 #[cfg(test)]
 mod simulation;
+mod watching;
 
 pub use bounds::{FULL_MESH, KEPT_DIALLED, MOST_DIALLED};
 pub use core::Core;
 pub use effect::{Effect, Input, Twin};
 pub use handler::{
-    BoundLinks, DialPeer, Doubt, GetListenerState, LinkReport, ListenerState, OwnLoad, StatusDialler,
-    StatusHandler, StopStatus,
+    BoundLinks, DialPeer, Doubt, GetActivities, GetListenerState, LinkReport, ListenerState, OwnActivity,
+    OwnLoad, StatusDialler, StatusHandler, StopStatus,
 };

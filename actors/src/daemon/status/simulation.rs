@@ -181,6 +181,7 @@ impl Network {
             | Effect::Handovers { .. }
             | Effect::Listed { .. }
             | Effect::Wanted { .. }
+            | Effect::Watch(..)
             | Effect::Load { .. } => {}
         }
     }

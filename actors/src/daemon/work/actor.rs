@@ -12,6 +12,7 @@ use actix::{
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::WorkPacket;
+use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
 use tokio::sync::oneshot;
@@ -44,10 +45,10 @@ pub struct SessionInput(pub Input);
 #[rtype(result = "()")]
 pub struct DismissSession;
 
-/// Asks for the number of running test processes.
+/// Asks what the job is doing.
 #[derive(Message)]
-#[rtype(result = "u16")]
-pub struct GetRunning;
+#[rtype(result = "JobActivity")]
+pub struct GetJobActivity;
 
 /// The actors and settings that a session uses.
 #[derive(Clone)]
@@ -89,6 +90,8 @@ pub struct WorkSession {
     storing: Option<oneshot::Receiver<()>>,
     job: Option<JobHost>,
     mishaps: Mishaps,
+    /// The suite of the test that started last.
+    suite: String,
     /// The actors that fetch blobs from other peers.
     fetchers: Vec<Addr<Fetcher>>,
     /// True once the cleanup has begun.
@@ -118,6 +121,7 @@ impl WorkSession {
             storing: None,
             job: None,
             mishaps: Mishaps::default(),
+            suite: String::new(),
             fetchers: Vec::new(),
             ending: false,
             ended: false,
@@ -344,7 +348,11 @@ impl Actor for WorkSession {
 impl Drop for WorkSession {
     /// Notifies the handler, however the session ends.
     fn drop(&mut self) {
-        self.handler.do_send(SessionEvent::Ended { link: self.client.id, in_order: self.ended });
+        self.handler.do_send(SessionEvent::Ended {
+            link: self.client.id,
+            in_order: self.ended,
+            tests: self.core.tally(),
+        });
     }
 }
 
@@ -396,11 +404,17 @@ impl Handler<DismissSession> for WorkSession {
     }
 }
 
-impl Handler<GetRunning> for WorkSession {
-    type Result = MessageResult<GetRunning>;
+impl Handler<GetJobActivity> for WorkSession {
+    type Result = MessageResult<GetJobActivity>;
 
-    fn handle(&mut self, _: GetRunning, _: &mut Self::Context) -> Self::Result {
-        MessageResult(self.core.running())
+    fn handle(&mut self, _: GetJobActivity, _: &mut Self::Context) -> Self::Result {
+        let root = self.packet.as_ref().map_or("", |packet| &packet.client_root);
+        MessageResult(JobActivity {
+            client: self.client.key,
+            subject: Subject::new(root, &self.suite),
+            stage: self.core.stage(),
+            tests: self.core.tally(),
+        })
     }
 }
 
@@ -410,7 +424,10 @@ impl Handler<ExecutorEvent> for WorkSession {
     fn handle(&mut self, ExecutorEvent { kind: what, .. }: ExecutorEvent, context: &mut Self::Context) {
         self.mishaps.note(self.client.key, &what);
         let input = match what {
-            ExecutorEventKind::Started { lease, name, .. } => Input::Started { lease: lease.0, name },
+            ExecutorEventKind::Started { lease, name, .. } => {
+                self.suite.clone_from(&name.suite);
+                Input::Started { lease: lease.0, name }
+            }
             // Only proxies emit these events.
             ExecutorEventKind::Queued { .. } | ExecutorEventKind::Slots(_) => return,
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },

@@ -13,24 +13,26 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::activity::{JobActivity, RunProgress};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use tokio::sync::oneshot;
 
-use super::actor::{DismissSession, GetRunning, ServedClient, SessionDeps, SessionInput, WorkSession};
+use super::actor::{DismissSession, GetJobActivity, ServedClient, SessionDeps, SessionInput, WorkSession};
 use super::admission::AdmissionPolicy;
 use super::fetch::{self, Dialler, MOST_SERVED};
 use super::input_store::{self, InputStore, StorePaths};
+use super::logbook::Logbook;
 use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
 use super::queue::{ClientQueue, Effect, Input};
 use super::session::{self, Session};
 use super::settings::WorkSettings;
 use super::sharing::{self, Demand, Sharing};
-use super::upkeep::SweepInputs;
+use super::upkeep::{MeasureStore, SweepInputs};
 use crate::content::engine::Host;
 use crate::daemon::DaemonEvent;
-use crate::daemon::status::{GetListenerState, ListenerState};
+use crate::daemon::status::{GetListenerState, ListenerState, OwnActivity};
 use crate::execution::confine::Confinement;
 use crate::kit::shell::CoreActor;
 use crate::kit::{DeathWatch, reactor_now};
@@ -39,8 +41,8 @@ use crate::net::link::{
 };
 use crate::trust::{Decision, TrustedKeys};
 
-/// The interval at which the number of running tests is read while a client is served.
-const RUNNING_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which load and activity are read for other daemons.
+const READING_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum time that a shutdown waits for a job's cleanup.
 const CLEANED: Duration = Duration::from_secs(10);
 
@@ -60,6 +62,8 @@ pub struct WorkDependencies {
     pub confinement: Result<Confinement, String>,
     /// How other peers are dialled.
     pub dialler: Dialler,
+    /// Receives what this machine is doing.
+    pub activity: Recipient<OwnActivity>,
 }
 
 /// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
@@ -75,6 +79,8 @@ pub struct WorkHandler {
     serving: BTreeMap<LinkId, Served>,
     /// Receives the load that clients put on this machine.
     load: Recipient<ClientLoad>,
+    logbook: Logbook,
+    activity: Recipient<OwnActivity>,
     /// `None` once the actor is stopping.
     listening: Option<Listening>,
     /// Notifies the shutdown that the last session has ended.
@@ -99,10 +105,15 @@ struct LinkedClient {
     link: Addr<Link<WorkMessage>>,
 }
 
-/// Asks for the number of clients that are served or waiting.
+/// Asks for the load that clients put on this machine at this moment.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "u16")]
-pub struct CountClients;
+#[rtype(result = "ClientLoad")]
+pub struct GetClientLoad;
+
+/// The progress of the local runner with this link; `None` if the link has ended.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct OwnRun(pub LinkId, pub Option<RunProgress>);
 
 /// This machine's own user has claimed this many job slots.
 #[derive(Clone, Copy, Debug, Message)]
@@ -142,7 +153,7 @@ impl WorkHandler {
         load: Recipient<ClientLoad>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let WorkDependencies { own, trusted, jobs, store_paths, settings, confinement, dialler } =
+        let WorkDependencies { own, trusted, jobs, store_paths, settings, confinement, dialler, activity } =
             dependencies;
         let inputs = SyncArbiter::start(1, move || InputStore::new(store_paths.clone()));
         let threads = NonZeroUsize::new(jobs.into()).unwrap_or(NonZeroUsize::MIN);
@@ -163,6 +174,8 @@ impl WorkHandler {
             waiting: BTreeMap::new(),
             serving: BTreeMap::new(),
             load,
+            logbook: Logbook::default(),
+            activity,
             listening: Some(listening),
             stopping: None,
             effects: Vec::new(),
@@ -202,15 +215,37 @@ impl WorkHandler {
         }
     }
 
-    fn poll_running(&mut self, context: &mut Context<Self>) {
-        for (&link, served) in &self.serving {
-            let asked = wrap_future::<_, Self>(served.session.send(GetRunning));
-            context.spawn(asked.map(move |running, this, context| {
-                if let Ok(running) = running {
-                    this.input(Input::Running { link, running }, context);
-                }
-            }));
+    /// Asks all sessions what they are doing.
+    fn ask_sessions(&self) -> impl Future<Output = Vec<(LinkId, JobActivity)>> + use<> {
+        let asked: Vec<_> =
+            self.serving.iter().map(|(link, served)| (*link, served.session.send(GetJobActivity))).collect();
+        async {
+            let mut jobs = Vec::new();
+            for (link, answer) in asked {
+                jobs.extend(answer.await.map(|job| (link, job)));
+            }
+            jobs
         }
+    }
+
+    /// Updates the load and the activity that other daemons get.
+    fn take_reading(&mut self, context: &mut Context<Self>) {
+        context.spawn(wrap_future::<_, Self>(self.ask_sessions()).map(|mut jobs, this, context| {
+            // A session may have ended since it answered.
+            jobs.retain(|(link, _)| this.serving.contains_key(link));
+            for (link, job) in jobs {
+                this.input(Input::Running { link, running: running(&job) }, context);
+                this.logbook.job(link, job);
+            }
+            if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len()) {
+                this.activity.do_send(OwnActivity(activity));
+            }
+        }));
+    }
+
+    fn measure_store(&self, context: &mut Context<Self>) {
+        let asked = wrap_future::<_, Self>(self.deps.inputs.send(MeasureStore));
+        context.spawn(asked.map(|size, this, _| this.logbook.store(size.ok())));
     }
 
     /// Serves blobs to a peer in the background. Refuses without a good ticket, or if too many peers are served already.
@@ -224,6 +259,10 @@ impl WorkHandler {
         }
         actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), job, blobs, Rc::clone(&self.served)));
     }
+}
+
+fn running(job: &JobActivity) -> u16 {
+    job.tests.running.try_into().unwrap_or(u16::MAX)
 }
 
 fn refuse(link: &Addr<Link<WorkMessage>>, reason: &str) {
@@ -287,8 +326,12 @@ impl Actor for WorkHandler {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        context.run_interval(RUNNING_INTERVAL, Self::poll_running);
-        context.run_interval(SweepInputs::EVERY, |this, _| this.deps.inputs.do_send(SweepInputs));
+        context.run_interval(READING_INTERVAL, Self::take_reading);
+        context.run_interval(SweepInputs::EVERY, |this, context| {
+            this.deps.inputs.do_send(SweepInputs);
+            this.measure_store(context);
+        });
+        self.measure_store(context);
     }
 }
 
@@ -343,12 +386,15 @@ impl Handler<SessionEvent> for WorkHandler {
             SessionEvent::Demand(link, demand) => {
                 if let Demand::Ready(_) = demand {
                     self.input(Input::Ready(link), context);
+                    self.measure_store(context);
                 }
                 self.share(sharing::Input::Job(link, demand));
             }
             SessionEvent::Ending(link) => self.input(Input::SessionEnding(link), context),
             SessionEvent::Vacated(link) => self.share(sharing::Input::JobEnded(link)),
-            SessionEvent::Ended { link, in_order } => {
+            SessionEvent::Ended { link, in_order, tests } => {
+                self.logbook.job_ended(link, tests);
+                self.measure_store(context);
                 self.serving.remove(&link);
                 if !in_order {
                     log::error!(target: "work", "a session did not shut down cleanly");
@@ -374,11 +420,22 @@ impl Handler<Decision> for WorkHandler {
     }
 }
 
-impl Handler<CountClients> for WorkHandler {
-    type Result = MessageResult<CountClients>;
+impl Handler<GetClientLoad> for WorkHandler {
+    type Result = ResponseActFuture<Self, ClientLoad>;
 
-    fn handle(&mut self, _: CountClients, _: &mut Self::Context) -> Self::Result {
-        MessageResult(self.queue.clients())
+    fn handle(&mut self, _: GetClientLoad, _: &mut Self::Context) -> Self::Result {
+        Box::pin(wrap_future::<_, Self>(self.ask_sessions()).map(|jobs, this, _| {
+            let running = jobs.iter().map(|(_, job)| running(job)).fold(0, u16::saturating_add);
+            ClientLoad { running, ..this.queue.load() }
+        }))
+    }
+}
+
+impl Handler<OwnRun> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, OwnRun(link, progress): OwnRun, _: &mut Self::Context) {
+        self.logbook.run(link, progress);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
@@ -12,6 +13,8 @@ use flotilla_messages::inputs::{
     Digest, LARGEST_DIRECTORY, Pack, PackPart, Packer, Survey as Tree, SurveyError, TreeLimits, Unpacked,
     survey,
 };
+use flotilla_messages::port::activity::StoreSize;
+use walkdir::WalkDir;
 
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::cleaning::Retention;
@@ -235,6 +238,19 @@ impl InputStore {
             self.store = Some(store);
         }
         self.store.as_mut().ok_or(StoreError::NoJob)
+    }
+
+    /// Returns the size of the blob store, without opening it: its index takes memory.
+    pub(super) fn size(&self) -> StoreSize {
+        let on_disk = || {
+            let entries =
+                WalkDir::new(&self.paths.blobs).into_iter().filter_map(|entry| entry.ok()?.metadata().ok());
+            entries.filter(fs::Metadata::is_file).map(|file| file.blocks() * 512).sum()
+        };
+        StoreSize {
+            used: self.store.as_ref().map_or_else(on_disk, |store| store.usage().used),
+            limit: self.paths.limit,
+        }
     }
 
     /// Whether a job has the workspace with this name.

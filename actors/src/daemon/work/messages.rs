@@ -2,6 +2,7 @@
 
 use actix::Message;
 use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::activity::TestTally;
 
 use super::sharing::Demand;
 use crate::net::link::LinkId;
@@ -25,6 +26,8 @@ pub enum SessionEvent {
         link: LinkId,
         /// True if nothing is left of the job.
         in_order: bool,
+        /// The final numbers of its tests.
+        tests: TestTally,
     },
 }
 

@@ -34,6 +34,7 @@
 //! | `fetch` | large blobs from peer to peer |
 //! | `input_store` | the inputs on disk, on a separate thread |
 //! | `upkeep` | orders to the input store that belong to no job |
+//! | `logbook` | adds up what jobs and own runs do, for people who watch |
 //! | `mishaps` | what has gone wrong in a job |
 //! | `job` | how jobs are confined, and the setup of a job's host |
 //! | `settings` | [`WorkSettings`] |
@@ -44,6 +45,7 @@ mod fetch;
 mod handler;
 mod input_store;
 mod job;
+mod logbook;
 mod messages;
 mod mishaps;
 mod pace;
@@ -61,7 +63,7 @@ mod upkeep;
 pub use admission::AdmissionPolicy;
 pub use fetch::Dialler;
 pub use handler::{
-    ClaimPermits, Claimed, CountClients, Drain, DrainAndEnd, StopWork, WorkDependencies, WorkHandler,
+    ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, StopWork, WorkDependencies, WorkHandler,
 };
 pub use input_store::StorePaths;
 pub use job::confinement;

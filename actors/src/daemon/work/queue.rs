@@ -161,6 +161,11 @@ impl ClientQueue {
         u16::try_from(clients).unwrap_or(u16::MAX)
     }
 
+    /// Returns the load as it was last reported.
+    pub fn load(&self) -> ClientLoad {
+        self.client_load
+    }
+
     /// Whether the daemon ends as soon as it has drained. Draining can then not be turned off.
     pub fn is_leaving(&self) -> bool {
         self.leaving

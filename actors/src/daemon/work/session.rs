@@ -17,6 +17,7 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
     JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
@@ -145,9 +146,21 @@ impl Session {
         self.done
     }
 
-    /// Returns the number of running processes.
-    pub fn running(&self) -> u16 {
-        self.running
+    /// Returns the numbers of tests that wait, run and have run.
+    pub fn tally(&self) -> TestTally {
+        let WorkDone { ran, unexpected, .. } = self.done;
+        let queued = self.waiting().try_into().unwrap_or(u32::MAX);
+        TestTally { queued, running: self.running.into(), ran, unexpected }
+    }
+
+    /// Returns how far the job is.
+    pub fn stage(&self) -> JobStage {
+        match self.state {
+            SessionState::Asked | SessionState::Surveying | SessionState::Receiving => JobStage::Receiving,
+            SessionState::Preparing => JobStage::Preparing,
+            SessionState::Working => JobStage::Working,
+            SessionState::Over => JobStage::Ending,
+        }
     }
 
     /// True if the session has ended.

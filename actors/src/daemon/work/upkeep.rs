@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use actix::{Handler, Message};
+use actix::{Handler, Message, MessageResult};
+use flotilla_messages::port::activity::StoreSize;
 
 use super::input_store::InputStore;
 use crate::content::workspace::Workspace;
@@ -38,5 +39,18 @@ impl Handler<SweepInputs> for InputStore {
 
     fn handle(&mut self, _: SweepInputs, _: &mut Self::Context) {
         self.sweep_all();
+    }
+}
+
+/// Asks how full the store of blobs is.
+#[derive(Message)]
+#[rtype(result = "StoreSize")]
+pub struct MeasureStore;
+
+impl Handler<MeasureStore> for InputStore {
+    type Result = MessageResult<MeasureStore>;
+
+    fn handle(&mut self, _: MeasureStore, _: &mut Self::Context) -> Self::Result {
+        MessageResult(self.size())
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::RunProgress;
 use flotilla_messages::port::local::{
     Answer, Exclusion, LONGEST_TEXT, MOST_DURATIONS, PeerView, Question, TestDuration,
 };
@@ -107,6 +108,11 @@ impl DaemonSession {
     pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
         let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
         self.request(Request::SendMessage(Question::InformService { peer, refusal }));
+    }
+
+    /// Reports how far the run is.
+    pub fn inform_progress(&self, progress: RunProgress) {
+        self.request(Request::SendMessage(Question::InformProgress(progress)));
     }
 
     /// Reports that this peer did not answer.

@@ -182,7 +182,7 @@ proptest! {
             };
             witness.see(&effects)?;
             let running = witness.pool.values().filter(|started| **started).count();
-            prop_assert!(witness.over || usize::from(bench.core.running()) == running);
+            prop_assert!(witness.over || bench.core.tally().running as usize == running);
             prop_assert!(witness.over || witness.pool.len() <= witness.most_credit.max(CREDIT) as usize);
             prop_assert_eq!(bench.core.is_over(), witness.over);
         }

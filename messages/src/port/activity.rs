@@ -1,0 +1,188 @@
+//! What machines are doing, for people who watch. No decision rests on it.
+//!
+//! An activity goes to neighbours that its clients may not trust, so it has no paths and no names of tests.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Fingerprint;
+use crate::untrusted::untrusted_text;
+
+/// The maximum number of jobs in an [`Activity`], and of runs.
+pub const MOST_LISTED: usize = 16;
+/// The maximum length of each name in a [`Subject`], in characters.
+const LONGEST_NAME: usize = 32;
+/// The time that one [`Sample`] stands for.
+pub const SAMPLE_SECONDS: u64 = 30;
+/// The number of samples in an hour.
+pub const SAMPLES: u64 = 3600 / SAMPLE_SECONDS;
+
+/// What one machine says that it is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Activity {
+    /// The tests on this machine since its daemon started, for clients and for its own runs.
+    pub tests: TestTally,
+    /// Tests per minute, over the last few seconds.
+    pub per_minute: u32,
+    /// Number of clients that are served.
+    pub served: u16,
+    /// Number of clients that wait for their turn.
+    pub waiting: u16,
+    /// Number of runs that were started on this machine and still go on.
+    pub own_runs: u16,
+    /// The first [`MOST_LISTED`] jobs of clients.
+    pub jobs: Vec<JobActivity>,
+    /// The first [`MOST_LISTED`] own runs.
+    pub runs: Vec<RunProgress>,
+    /// The store of blobs, once it is measured.
+    pub store: Option<StoreSize>,
+}
+
+/// Numbers of tests on one machine. Each attempt counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestTally {
+    /// Tests of clients that wait for a job slot.
+    pub queued: u32,
+    /// Tests that are running.
+    pub running: u32,
+    /// Tests that ran to their end.
+    pub ran: u64,
+    /// Those of `ran` with an unexpected outcome.
+    pub unexpected: u64,
+}
+
+/// How full a store is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreSize {
+    /// Bytes on disk.
+    pub used: u64,
+    /// The most that it may have.
+    pub limit: u64,
+}
+
+/// What is being tested. A name that is not known yet is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subject {
+    /// The last component of the tree's root.
+    pub tree: String,
+    /// The suite of the test that started last.
+    pub suite: String,
+}
+
+/// What a machine does for one client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobActivity {
+    /// The client's key.
+    pub client: Fingerprint,
+    /// What it tests.
+    pub subject: Subject,
+    /// How far the job is.
+    pub stage: JobStage,
+    /// Its tests.
+    pub tests: TestTally,
+}
+
+/// How far a job is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobStage {
+    /// Inputs are on their way.
+    Receiving,
+    /// The workspace and the job host are being made ready.
+    Preparing,
+    /// It takes tests.
+    Working,
+    /// What is left of it is being removed.
+    Ending,
+}
+
+/// How far a run is, as its runner tells the daemon of its host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunProgress {
+    /// What it tests.
+    pub subject: Subject,
+    /// Its duration so far.
+    pub seconds: u64,
+    /// Number of its tests, once all are listed.
+    pub total: Option<u64>,
+    /// Number of verdicts, from all machines.
+    pub finished: u64,
+    /// Number of unexpected ones.
+    pub unexpected: u64,
+    /// Its tests on its own machine.
+    pub here: TestTally,
+}
+
+/// What a daemon knows of the activity around it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Activities {
+    /// That of this machine, at most a second old.
+    pub own: Activity,
+    /// That of the neighbours that have sent theirs and still respond.
+    pub neighbours: Vec<(Fingerprint, Activity)>,
+    /// The last [`SAMPLES`] means, oldest first; `None` where nobody watched.
+    pub hour: Vec<Option<Sample>>,
+}
+
+/// Sums over the machines whose activity is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Sample {
+    /// Number of these machines.
+    pub machines: f32,
+    /// Tests per second.
+    pub rate: f32,
+    /// Tests that are running.
+    pub running: f32,
+    /// Tests that wait for a job slot.
+    pub queued: f32,
+}
+
+impl Activity {
+    /// Cuts and escapes what another machine has sent.
+    pub fn sanitized(mut self) -> Self {
+        // New lists, because `truncate` would keep the memory of long ones.
+        self.jobs = self.jobs.drain(..).take(MOST_LISTED).collect();
+        self.runs = self.runs.drain(..).take(MOST_LISTED).collect();
+        let of_jobs = self.jobs.iter_mut().map(|job| &mut job.subject);
+        for subject in of_jobs.chain(self.runs.iter_mut().map(|run| &mut run.subject)) {
+            *subject = Subject::new(&subject.tree, &subject.suite);
+        }
+        self
+    }
+
+    /// Tests per second.
+    pub fn rate(&self) -> f32 {
+        self.per_minute as f32 / 60.0
+    }
+}
+
+impl TestTally {
+    /// The sum of both; it saturates.
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            queued: self.queued.saturating_add(other.queued),
+            running: self.running.saturating_add(other.running),
+            ran: self.ran.saturating_add(other.ran),
+            unexpected: self.unexpected.saturating_add(other.unexpected),
+        }
+    }
+}
+
+impl Subject {
+    /// The subject of this suite in the tree at `root`. Both may be any text.
+    pub fn new(root: &str, suite: &str) -> Self {
+        let tree = root.rsplit('/').find(|name| !name.is_empty()).unwrap_or_default();
+        Self { tree: untrusted_text(tree, LONGEST_NAME), suite: untrusted_text(suite, LONGEST_NAME) }
+    }
+}
+
+impl Activities {
+    /// The sums at this moment.
+    pub fn sample(&self) -> Sample {
+        let all = self.neighbours.iter().map(|(_, activity)| activity).chain([&self.own]);
+        all.fold(Sample::default(), |sum, activity| Sample {
+            machines: sum.machines + 1.0,
+            rate: sum.rate + activity.rate(),
+            running: sum.running + activity.tests.running as f32,
+            queued: sum.queued + activity.tests.queued as f32,
+        })
+    }
+}
