@@ -53,6 +53,7 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
                 peerd::cli::RevokeArgs::OPTIONS,
                 peerd::cli::PeersArgs::OPTIONS,
                 peerd::cli::StatusArgs::OPTIONS,
+                peerd::cli::WebArgs::OPTIONS,
                 CompletionsArgs::OPTIONS,
                 ManArgs::OPTIONS,
             ],
@@ -146,14 +147,24 @@ fn table_of_options() -> String {
     format!("| task | options |\n|---|---|\n{}", rows.collect::<String>())
 }
 
+/// As [`agrees`], for the part of a file between `<!-- MARK -->` and `<!-- /MARK -->`.
+fn part_agrees(file: &str, mark: &str, wanted: &str) {
+    let (start, end) = (format!("<!-- {mark} -->\n"), format!("<!-- /{mark} -->"));
+    agrees(file, |text| {
+        let (before, rest) = text.split_once(&start).expect("the file has the first mark");
+        let (_, after) = rest.split_once(&end).expect("the file has the second mark");
+        format!("{before}{start}{wanted}{end}{after}")
+    });
+}
+
 #[test]
 fn the_readmes_table_has_every_option_that_help_has() {
-    let (start, end) = ("<!-- options -->\n", "<!-- /options -->");
-    agrees("README.md", |text| {
-        let (before, rest) = text.split_once(start).expect("the README has the mark <!-- options -->");
-        let (_, after) = rest.split_once(end).expect("the README has the mark <!-- /options -->");
-        format!("{before}{start}{}{end}{after}", table_of_options())
-    });
+    part_agrees("README.md", "options", &table_of_options());
+}
+
+#[test]
+fn the_table_of_metrics_has_every_metric_of_a_scrape() {
+    part_agrees("docs/watching.md", "metrics", &peerd::web::table_of_metrics());
 }
 
 /// The JSON schema of the file that is read as `T`.

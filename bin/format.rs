@@ -36,6 +36,7 @@ pub fn time(at: impl Into<DateTime<Utc>>) -> String {
 }
 
 /// `2026-11-30 18:07 UTC`, of seconds since 1970; the number itself where no calendar reaches.
+#[cfg_attr(not(feature = "peerd"), allow(dead_code))]
 pub fn date(seconds: u64) -> String {
     let time = i64::try_from(seconds).ok().and_then(|seconds| DateTime::<Utc>::from_timestamp(seconds, 0));
     time.map_or_else(|| seconds.to_string(), |time| time.format("%Y-%m-%d %H:%M UTC").to_string())

@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`runner`] | the command people type |
-//! | [`peerd`] | the daemon, and the commands about it |
+//! | `peerd` | the daemon, and the commands about it; only with the feature `peerd` |
 //! | [`record`] | the event log of a run, and the records that keep it |
 //! | `report` | reports of a run, for people and for programs |
 //! | `shell` | the built-in shell, which both programs can start as a separate process |
@@ -21,9 +21,11 @@
 #![warn(clippy::print_stdout, clippy::print_stderr, reason = "they panic if the stream is closed or full")]
 
 #[cfg(test)]
+#[cfg(feature = "peerd")]
 mod documents;
 mod format;
 #[cfg(test)]
+#[cfg(feature = "peerd")]
 mod help;
 mod host;
 #[macro_use]
@@ -32,6 +34,7 @@ mod notice;
 pub mod options;
 mod helper_process;
 mod manual;
+#[cfg(feature = "peerd")]
 pub mod peerd;
 mod printable;
 pub mod record;

@@ -1,5 +1,6 @@
 //! The command line of `peerd`.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -67,6 +68,10 @@ pub enum Command {
     Peers(PeersArgs),
     /// Show the daemon and its peers: which are usable, and what to do about the others.
     Status(StatusArgs),
+    /// Watch the cluster in this terminal: machines, runs, trust.
+    Top,
+    /// Watch the cluster in a browser: print and open an address that works once. Needs web.enabled.
+    Web(WebArgs),
     /// Check the stored inputs of peers, and discard damaged files; the exit code is 1 if there are any. Works with or
     /// without the daemon.
     Verify,
@@ -219,5 +224,19 @@ options! {
         /// Also show ports, links, chains of trust, and refused connections.
         [harmless] #[arg(short, long)]
         pub verbose: bool,
+    }
+}
+
+options! {
+    /// `peerd web`.
+    #[derive(Debug, Args)]
+    pub struct WebArgs {
+        /// Only print the address.
+        [harmless] #[arg(long)]
+        pub no_open: bool,
+
+        /// Print the address with this port, for `ssh -L PORT:127.0.0.1:9995`. Implies --no-open.
+        [network] #[arg(long, value_name = "PORT")]
+        pub port: Option<NonZeroU16>,
     }
 }

@@ -13,9 +13,11 @@ use crate::peerd::out::print;
 use crate::peerd::pair;
 use crate::peerd::serve;
 use crate::peerd::tail;
+use crate::peerd::top;
 use crate::peerd::trusting;
 use crate::peerd::user;
 use crate::peerd::verify;
+use crate::peerd::web;
 
 /// The `peerd.toml` of a new home: every setting is commented out.
 const CONFIGURATION: &str = include_str!("../../conf/peerd.toml");
@@ -60,6 +62,8 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Peers(args) => trusting::show_peers(home, &args),
         Command::Pair(args) => pair::pair(home, args.host.as_deref()),
         Command::Status(args) => trusting::show_status(home, &args),
+        Command::Top => top::top(home),
+        Command::Web(args) => web::open_page(home, &args),
         Command::Verify => verify::verify(home),
         // These need no home.
         Command::Completions(_) | Command::Man(_) => Ok(()),

@@ -1,6 +1,8 @@
 //! The commands' errors and their exit codes.
 
 use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_actors::content::blobs::BlobError;
@@ -23,6 +25,8 @@ use crate::peerd::tail::TailError;
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long `stop` waits for the daemon's end once it has drained; longer than [`CLOSE_TIMEOUT`].
 pub const END_TIMEOUT: Duration = Duration::from_secs(30);
+/// The minimum length of the token of `/metrics`.
+pub const FEWEST_TOKEN_CHARS: usize = 16;
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +60,12 @@ pub enum CommandError {
          the output of `peerd fingerprint` from the other one"
     )]
     NoTerminal,
+    /// `top` has nothing to draw on.
+    #[error("top needs a terminal; in scripts, use `peerd status --json`")]
+    NoScreen,
+    /// The daemon, whose settings are in this file, serves no page.
+    #[error("the page is off: set `enabled = true` under [web] in {}, then run `peerd restart`", .0.display())]
+    NoPage(PathBuf),
     /// The machine to pair with cannot be found.
     #[error("{0}")]
     Host(String),
@@ -160,6 +170,21 @@ pub enum ServeError {
     /// The daemon cannot start to serve.
     #[error(transparent)]
     Start(#[from] StartError),
+    /// The page's port cannot be opened.
+    #[error("cannot listen on {address} (web.address): {source}")]
+    Web {
+        /// The port's address.
+        address: SocketAddr,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// This file has no usable token for `/metrics`.
+    #[error(
+        "cannot use {}: a token is one word of at least {FEWEST_TOKEN_CHARS} ASCII characters; \
+         remove the file to get a new one",
+        .0.display()
+    )]
+    Token(PathBuf),
     /// A part of the daemon has ended. The rest then ends too.
     #[error("shutting down, because the {0} has failed")]
     Died(&'static str),

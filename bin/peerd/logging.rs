@@ -253,6 +253,9 @@ fn level_from_environment() -> Option<LevelFilter> {
 /// A dispatch that filters by the configured levels.
 fn dispatch(settings: &config::Log) -> fern::Dispatch {
     let all = fern::Dispatch::new().level(settings.level.filter());
+    // Any local user could fill the log with malformed requests for the page.
+    let all = all.level_for("actix_http", LevelFilter::Off);
+    let all = all.level_for("actix_server", settings.level.filter().min(LevelFilter::Warn));
     // The level of a wing does not apply to the separate parts in it.
     let others = PARTS.iter().filter(|path| !settings.levels.contains_key(last(path)));
     let all = others

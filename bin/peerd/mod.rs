@@ -3,6 +3,7 @@
 
 mod changed;
 pub(crate) mod cli;
+mod cluster;
 mod commands;
 pub(crate) mod config;
 mod control;
@@ -21,8 +22,10 @@ mod serve;
 mod snapshots;
 mod status;
 mod tail;
+mod top;
 mod trusting;
 mod user;
 mod verify;
+pub(crate) mod web;
 
 pub use main::main;

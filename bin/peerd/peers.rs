@@ -146,7 +146,7 @@ pub fn text(peers: &[PeerView], all: bool) -> String {
 }
 
 /// Maximum number of machines in a list that are not trusted: anybody can announce any number of them.
-const MOST_STRANGERS: usize = 20;
+pub const MOST_STRANGERS: usize = 20;
 
 /// Sorts peers: those that can be used come first, then other trusted ones, then strangers.
 fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
@@ -182,19 +182,30 @@ pub fn table(peers: &[PeerView]) -> String {
 
 /// The name, the address, the jobs and the state of a peer.
 fn row(peer: &PeerView) -> [String; 4] {
-    let address = peer
-        .address
-        .as_deref()
-        .map(|text| text.parse().map_or_else(|_| text.to_owned(), |address| shown_address(&address)));
     let ready = || match peer.load {
         Some(load) => format!("ready, {}", busy(load)),
         None if is_on_demand(peer) => link(peer),
         None => "ready".to_owned(),
     };
     let jobs = peer.jobs.map(jobs).unwrap_or_default();
-    let refusing = || constant_refusal(peer).map(|last| format!("refuses every run: {}", last.reason));
-    let state = unusable(peer).or_else(refusing).unwrap_or_else(ready);
-    [peer.name.clone().unwrap_or_else(|| peer.fingerprint.short()), address.unwrap_or_default(), jobs, state]
+    let state = trouble(peer).unwrap_or_else(ready);
+    [
+        peer.name.clone().unwrap_or_else(|| peer.fingerprint.short()),
+        address(peer).unwrap_or_default(),
+        jobs,
+        state,
+    ]
+}
+
+/// The address of a peer as users know it.
+pub fn address(peer: &PeerView) -> Option<String> {
+    let text = peer.address.as_deref()?;
+    Some(text.parse().map_or_else(|_| text.to_owned(), |address| shown_address(&address)))
+}
+
+/// Why a peer runs no tests of this machine.
+pub fn trouble(peer: &PeerView) -> Option<String> {
+    unusable(peer).or_else(|| Some(format!("refuses every run: {}", constant_refusal(peer)?.reason)))
 }
 
 /// Why a peer cannot be used, and what can be done about that.
@@ -220,12 +231,7 @@ fn paragraph(peer: &PeerView) -> String {
         line(&whereabouts);
     }
     line(&trust(peer));
-    line(&match peer.trusts_me.as_slice() {
-        [] if trusts_me(peer) => "trusts this machine".to_owned(),
-        [] => "not known to trust this machine".to_owned(),
-        [_] => "trusts this machine".to_owned(),
-        [through @ .., _] => format!("trusts this machine through {}", joined(through)),
-    });
+    line(&returned_trust(peer, ToString::to_string));
     line(&link(peer));
     line(&match (unusable(peer), constant_refusal(peer)) {
         (Some(why), _) => format!("not usable: {why}"),
@@ -272,6 +278,15 @@ pub fn busy(Load { running, claimed, waiting, average, draining }: Load) -> Stri
     text
 }
 
+/// Whether a peer trusts this machine, and through which keys.
+pub fn returned_trust(peer: &PeerView, name: impl Fn(&Fingerprint) -> String) -> String {
+    match peer.trusts_me.as_slice() {
+        [] if !trusts_me(peer) => "not known to trust this machine".to_owned(),
+        [] | [_] => "trusts this machine".to_owned(),
+        [through @ .., _] => format!("trusts this machine through {}", joined(through, name)),
+    }
+}
+
 fn trust(peer: &PeerView) -> String {
     match peer.chain.as_slice() {
         [] if peer.barred => "not trusted: revoked here".to_owned(),
@@ -280,7 +295,7 @@ fn trust(peer: &PeerView) -> String {
             Some(old) => format!("trusted in place of {}, which was approved here", old.short()),
             None => "trusted: approved here".to_owned(),
         },
-        [through @ .., _] => format!("trusted through {}", joined(through)),
+        [through @ .., _] => format!("trusted through {}", joined(through, ToString::to_string)),
     }
 }
 
@@ -300,6 +315,6 @@ fn link(peer: &PeerView) -> String {
     }
 }
 
-fn joined(names: &[Fingerprint]) -> String {
-    names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+fn joined(keys: &[Fingerprint], name: impl Fn(&Fingerprint) -> String) -> String {
+    keys.iter().map(name).collect::<Vec<_>>().join(", ")
 }

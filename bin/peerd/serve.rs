@@ -18,6 +18,7 @@ use crate::peerd::cli::ServeArgs;
 use crate::peerd::config::{self, PeerdConfig};
 use crate::peerd::error::{CLOSE_TIMEOUT, CommandError, ServeError};
 use crate::peerd::logging::{Logs, Terminal};
+use crate::peerd::web::WebServer;
 use crate::peerd::{launch, user};
 
 /// Runs the daemon until a signal or a command ends it.
@@ -144,6 +145,7 @@ async fn run_daemon(
     background: bool,
 ) -> Result<Shutdown, CommandError> {
     let mut signals = DaemonSignals::new().map_err(ServeError::Signals)?;
+    let page = WebServer::bind(home, &settings.web)?;
     let started = tokio::select! {
         started = async { Daemon::start(home, daemon_settings(home, settings).await).await } => started,
         name = signals.end(logs) => {
@@ -153,7 +155,15 @@ async fn run_daemon(
     };
     let mut daemon = started.map_err(ServeError::from)?;
     let at = daemon.addresses();
-    claim.publish(&Ports { local: at.local, work: at.work, status: at.status, discovery: at.discovery })?;
+    let web = page.as_ref().map(WebServer::address);
+    let page = page.map(|page| page.start(daemon.observer())).transpose()?;
+    claim.publish(&Ports {
+        local: at.local,
+        work: at.work,
+        status: at.status,
+        discovery: at.discovery,
+        web,
+    })?;
     log::info!("fingerprint {}", daemon.fingerprint());
     notify_manager(NotifyState::Ready);
     if background {
@@ -171,7 +181,12 @@ async fn run_daemon(
     };
     log::info!("shutting down ({reason})");
     notify_manager(NotifyState::Stopping);
-    let mut stopped = pin!(daemon.stop(SHUTTING_DOWN));
+    let mut stopped = pin!(async {
+        daemon.stop(SHUTTING_DOWN).await;
+        if let Some(page) = page {
+            page.stop(false).await;
+        }
+    });
     tokio::select! {
         () = &mut stopped => return Ok(Shutdown::Graceful),
         name = signals.end(logs) => log::warn!("{name} again: exiting at once"),

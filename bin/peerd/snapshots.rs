@@ -12,13 +12,13 @@ use insta::assert_snapshot;
 use crate::peerd::{peers, status};
 
 /// 2023-11-14 22:13:20 UTC.
-const NOW: u64 = 1_700_000_000;
+pub const NOW: u64 = 1_700_000_000;
 
-fn key(number: u8) -> Fingerprint {
+pub fn key(number: u8) -> Fingerprint {
     Fingerprint([number; 32])
 }
 
-fn overview() -> Overview {
+pub fn overview() -> Overview {
     let refusal = RefusalView {
         time: NOW - 90,
         address: "10.0.0.66:40000".into(),
@@ -88,7 +88,7 @@ fn usable() -> PeerView {
 }
 
 /// Peers of all kinds.
-fn known() -> Vec<PeerView> {
+pub fn known() -> Vec<PeerView> {
     let unknown = PeerView {
         fingerprint: key(4),
         address: None,

@@ -12,7 +12,7 @@ use crate::terminal::is_capable;
 /// The interval of `--watch`.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How many refused connections are shown.
-const MAX_REFUSALS: usize = 8;
+pub const MAX_REFUSALS: usize = 8;
 
 /// The object of `status --json`.
 #[derive(Serialize)]

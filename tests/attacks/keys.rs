@@ -20,35 +20,10 @@ use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::client::{Client, Files};
-use crate::machine::{Machine, until};
-
-/// The UDP port on loopback by which the daemons of one test find each other.
-struct Lan(u16);
-
-impl Lan {
-    fn new() -> Self {
-        Self(UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port())
-    }
-
-    fn start(&self, machine: &Machine) {
-        self.start_on(machine, "127.0.0.1");
-    }
-
-    /// Starts a daemon whose Work port listens on this host.
-    fn start_on(&self, machine: &Machine, host: &str) {
-        let (port, work) = (format!("discovery.port={}", self.0), format!("work.address={host}:0"));
-        let settings = ["discovery.enabled=true", r#"discovery.interfaces=["lo"]"#, &port, &work];
-        machine.start(&settings.map(|setting| ["--set", setting]).concat());
-    }
-}
+use crate::machine::{Lan, Machine, befriend, until};
 
 fn key(machine: &Machine) -> Fingerprint {
     machine.home().identity().unwrap().fingerprint()
-}
-
-fn befriend(one: &Machine, other: &Machine) {
-    one.done(&["approve", &other.pem()]);
-    other.done(&["approve", &one.pem()]);
 }
 
 /// Returns a machine with a copy of the home.

@@ -20,6 +20,7 @@ mod limits;
 #[path = "../machine/mod.rs"]
 mod machine;
 mod neighbours;
+mod page;
 mod planted;
 mod ports;
 mod sandbox;

@@ -422,7 +422,7 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
     let home = cluster.peers[0].home();
     let claim = home.claim().unwrap();
     let flotilla_actors::daemon::Addresses { local, work, status, discovery } = cluster.daemon(0).addresses();
-    claim.publish(&Ports { local, work, status, discovery }).unwrap();
+    claim.publish(&Ports { local, work, status, discovery, web: None }).unwrap();
     let mut command = fixture.command(&["-j1", "--variants=default", "--network-min-seconds=0"]);
     command.env("FLOTILLA_HOME", home.path()).env_remove("LD_LIBRARY_PATH");
     let ran = actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();

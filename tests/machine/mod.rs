@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "each integration test uses its own part of this")]
 
 use std::fs;
+use std::net::UdpSocket;
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,9 @@ const ALONE: [&str; 7] = [
     "discovery.enabled=false",
 ];
 
+/// The section of `peerd.toml` that serves the page on any port.
+pub const WEB: &str = "[web]\nenabled = true\naddress = \"127.0.0.1:0\"\n";
+
 /// A home in a temporary directory. A daemon that still runs there is killed when this is dropped.
 pub struct Machine {
     pub dir: tempfile::TempDir,
@@ -45,6 +49,14 @@ impl Machine {
     pub fn new() -> Self {
         let machine = Self::bare();
         machine.done(&["setup"]);
+        machine
+    }
+
+    /// The same with this name, two job slots and a page.
+    pub fn with_page(name: &str) -> Self {
+        let machine = Self::new();
+        let settings = format!("{WEB}[discovery]\nname = {name:?}\n[work]\njobs = 2\n");
+        fs::write(machine.path("peerd.toml"), settings).unwrap();
         machine
     }
 
@@ -148,6 +160,21 @@ impl Machine {
         child
     }
 
+    /// Waits until `peer` is usable, then starts a run of this tree without local jobs.
+    pub fn run_on(&self, peer: &Self, root: &Path) -> Child {
+        let key = peer.name();
+        until("the peer is usable", || self.peer(&key)["usable"] == true);
+        let mut runner = Command::new(env!("CARGO_BIN_EXE_runner"));
+        runner.args(["--no-config", "--no-history", "--variants=default", "--local-jobs=0", "--timeout=600"]);
+        runner
+            .arg("--root")
+            .arg(root)
+            .env("FLOTILLA_HOME", self.path(""))
+            .env("XDG_CACHE_HOME", self.path("cache"));
+        runner.env_remove("GITHUB_ACTIONS").env_remove("LD_LIBRARY_PATH");
+        runner.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap()
+    }
+
     /// Returns the machine's fingerprint.
     pub fn name(&self) -> String {
         self.done(&["fingerprint"]).trim_end().to_owned()
@@ -195,6 +222,31 @@ impl Drop for Machine {
             let _ = kill_process(pid, Signal::KILL);
         }
     }
+}
+
+/// The UDP port on loopback by which the daemons of one test find each other.
+pub struct Lan(pub u16);
+
+impl Lan {
+    pub fn new() -> Self {
+        Self(UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port())
+    }
+
+    pub fn start(&self, machine: &Machine) {
+        self.start_on(machine, "127.0.0.1");
+    }
+
+    /// Starts a daemon whose Work port listens on this host.
+    pub fn start_on(&self, machine: &Machine, host: &str) {
+        let (port, work) = (format!("discovery.port={}", self.0), format!("work.address={host}:0"));
+        let settings = ["discovery.enabled=true", r#"discovery.interfaces=["lo"]"#, &port, &work];
+        machine.start(&settings.map(|setting| ["--set", setting]).concat());
+    }
+}
+
+pub fn befriend(one: &Machine, other: &Machine) {
+    one.done(&["approve", &other.pem()]);
+    other.done(&["approve", &one.pem()]);
 }
 
 /// Returns the output of a command. Panics if it failed or printed an error.

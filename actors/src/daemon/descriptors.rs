@@ -6,8 +6,8 @@ use crate::net::link::Quotas;
 
 /// The quotas of the Local port. All its links have the same key.
 const LOCAL: Quotas = Quotas { half_open: 64, links: 128, per_key: 128, strangers: 0 };
-/// Descriptors kept for the daemon's own files and sockets.
-const OWN: usize = 128;
+/// Descriptors kept for the daemon's own files and sockets, and two for each connection to its page.
+const OWN: usize = 192;
 /// Descriptors kept for each job slot.
 const PER_JOB: usize = 10;
 

@@ -12,4 +12,4 @@ mod settings;
 
 pub use layers::{NAME, PeerdConfig, Set, help, load};
 pub use network::{resolve, udp};
-pub use settings::{Log, Settings, Work};
+pub use settings::{Log, Settings, Web, Work};

@@ -26,6 +26,7 @@ pub const SECTIONS: &[Section] = &[
     Section { name: "status", options: Status::OPTIONS },
     Section { name: "discovery", options: Discovery::OPTIONS },
     Section { name: "trust", options: Trust::OPTIONS },
+    Section { name: "web", options: Web::OPTIONS },
     Section { name: "log", options: Log::OPTIONS },
 ];
 
@@ -44,6 +45,8 @@ pub struct Settings {
     pub discovery: Discovery,
     /// The rules of transitive trust.
     pub trust: Trust,
+    /// The page of the cluster, and metrics.
+    pub web: Web,
     /// The log.
     pub log: Log,
 }
@@ -153,6 +156,22 @@ options! {
         [network] pub transitive: bool,
         /// Maximum length of a chain of approvals; 1: only keys that are approved here.
         [network] pub depth: NonZeroU32,
+    }
+}
+
+options! {
+    /// Section `web`.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+    #[cfg_attr(test, derive(schemars::JsonSchema))]
+    #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
+    pub struct Web {
+        /// Whether to serve the page of the cluster (`peerd web`) and /metrics.
+        [network] pub enabled: bool,
+        /// Their address: a port of 127.0.0.1 or of ::1.
+        [network] #[serde(deserialize_with = "localhost")]
+        pub address: SocketAddr,
+        /// The file with the bearer token of /metrics, relative to the home directory; mode 0600, created if it is missing.
+        [path] pub metrics_token: PathBuf,
     }
 }
 
@@ -319,6 +338,13 @@ impl Default for Trust {
     }
 }
 
+impl Default for Web {
+    fn default() -> Self {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9995));
+        Self { enabled: false, address, metrics_token: PathBuf::from("data/metrics.token") }
+    }
+}
+
 impl Default for Log {
     fn default() -> Self {
         Self {
@@ -421,6 +447,16 @@ fn loopback<'de, D: Deserializer<'de>>(from: D) -> Result<Option<SocketAddr>, D:
     }
 }
 
+fn localhost<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error> {
+    let address = SocketAddr::deserialize(from)?;
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::LOCALHOST) | IpAddr::V6(Ipv6Addr::LOCALHOST) => Ok(address),
+        ip => {
+            Err(D::Error::custom(format!("{ip} is neither 127.0.0.1 nor ::1; from elsewhere, use `ssh -L`")))
+        }
+    }
+}
+
 fn multicast_v4<'de, D: Deserializer<'de>>(from: D) -> Result<Ipv4Addr, D::Error> {
     multicast(Ipv4Addr::deserialize(from)?)
 }
@@ -501,6 +537,7 @@ mod tests {
     fn invalid_values_are_refused_with_their_place() {
         for (text, part) in [
             ("[local]\naddress = \"0.0.0.0:9991\"\n", "not a loopback address"),
+            ("[web]\naddress = \"0.0.0.0:9995\"\n", "use `ssh -L`"),
             ("[work]\njobs = 0\n", "nonzero"),
             ("[work]\njobs = 70000\n", "70000"),
             ("[discovery]\nport = 0\n", "nonzero"),

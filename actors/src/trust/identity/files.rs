@@ -111,6 +111,21 @@ pub fn read(file: &File, path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>
     if bytes.len() > limit { Err(HomeError::TooLarge { path: path.to_owned(), limit }) } else { Ok(bytes) }
 }
 
+/// Reads a file of at most `limit` bytes, unless other users have access to it.
+pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, HomeError> {
+    let file = open(path, false)?;
+    // Checks the open file, so that no other file can take its place after the check.
+    let meta = file.metadata().map_err(HomeError::io("read", path))?;
+    if !belongs_to_us(&meta) {
+        return Err(HomeError::OtherOwner(path.to_owned()));
+    }
+    let mode = meta.mode() & 0o7777;
+    if mode & 0o077 != 0 {
+        return Err(HomeError::Exposed { path: path.to_owned(), mode });
+    }
+    read(&file, path, limit)
+}
+
 /// A temporary file, removed when dropped unless it was renamed.
 struct Temporary(PathBuf);
 

@@ -10,6 +10,7 @@
 //! | `data/hosts` | machines that were paired by their address, as `host:port` with the UDP port; one per line |
 //! | `data/peerd.pid`, `data/peerd.ports` | the running daemon, and where it listens |
 //! | `data/peerd.sock` | the running daemon's Local port, a unix socket of mode 0600 |
+//! | `data/metrics.token`, `data/logins/` | secrets of the page, mode 0600 |
 //! | `trusted/<fingerprint>.pem` | a key approved here, or this machine's own public key, to be given to others |
 //! | `trusted/<fingerprint>.statement` | the latest statement of this key, verified |
 //! | `trusted/<fingerprint>.handover` | the handover by which this key was replaced; two if it is disputed |
@@ -198,6 +199,20 @@ impl Home {
             return Ok(false);
         }
         files::create(&path, text.as_bytes(), PUBLIC)
+    }
+
+    /// Reads a file of at most 4 KiB that only its owner may read. If it is missing, it is first created with the text
+    /// `new`, and so is its directory.
+    ///
+    /// # Errors
+    /// [`HomeError`] if that fails, or if other users have access to the file.
+    pub fn secret(&self, name: &Path, new: &str) -> Result<String, HomeError> {
+        let path = self.root.join(name);
+        if path.symlink_metadata().is_err() {
+            files::directory(path.parent().unwrap_or(&self.root), 0o700)?;
+            files::create(&path, new.as_bytes(), PRIVATE)?;
+        }
+        Ok(String::from_utf8_lossy(&files::read_private(&path, 4096)?).into_owned())
     }
 
     /// Reads the identity.

@@ -1,7 +1,6 @@
 //! Keys: this machine's private key, and public keys in files.
 
 use std::fmt;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use ed25519_dalek::pkcs8::spki::der::pem::LineEnding;
@@ -35,22 +34,12 @@ impl Identity {
 
     /// Reads a private key file, which other users must not be able to read.
     pub(super) fn read(path: &Path) -> Result<Self, HomeError> {
-        let file = match files::open(path, false) {
+        let text = match files::read_private(path, MOST_BYTES) {
             Err(HomeError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
                 return Err(HomeError::NoIdentity(path.to_owned()));
             }
-            opened => opened?,
+            read => read?,
         };
-        // Checks the open file, so that no other file can take its place after the check.
-        let meta = file.metadata().map_err(HomeError::io("read", path))?;
-        if !files::belongs_to_us(&meta) {
-            return Err(HomeError::OtherOwner(path.to_owned()));
-        }
-        let mode = meta.mode() & 0o7777;
-        if mode & 0o077 != 0 {
-            return Err(HomeError::Exposed { path: path.to_owned(), mode });
-        }
-        let text = files::read(&file, path, MOST_BYTES)?;
         Self::from_pem(&text).ok_or_else(|| HomeError::NoPrivateKey(path.to_owned()))
     }
 

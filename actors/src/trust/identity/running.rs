@@ -37,6 +37,9 @@ pub struct Ports {
     /// The daemon's own UDP port; `None` if discovery is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<u16>,
+    /// The address of the page; `None` if it is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web: Option<SocketAddr>,
 }
 
 /// Why a daemon cannot run in this home directory.
@@ -241,7 +244,7 @@ mod tests {
 
     fn ports() -> Ports {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        Ports { local: Some(address(1)), work: address(2), status: address(3), discovery: Some(4) }
+        Ports { local: Some(address(1)), work: address(2), status: address(3), discovery: Some(4), web: None }
     }
 
     #[test]

@@ -1,0 +1,145 @@
+//! The texts and charts that the page and `peerd top` have in common.
+
+use flotilla_messages::port::activity::{
+    Activity, JobActivity, JobStage, RunProgress, SAMPLE_SECONDS, Sample, Subject,
+};
+
+use super::snapshot::{Cluster, Member};
+use crate::format::{bytes, span};
+
+/// The headings of [`figures`].
+pub const COLUMNS: [&str; 5] = ["Running", "Tests/s", "Queued", "Load", "Store"];
+/// Stands for a figure that is not known.
+pub const UNKNOWN: &str = "–";
+/// Stands for an empty list of runs.
+pub const NO_RUNS: &str = "No machine reports a run.";
+/// Stands for an empty list of refusals.
+pub const NO_REFUSALS: &str = "Nobody was refused.";
+
+/// One sum over the cluster.
+pub struct HourChart {
+    /// What is summed up.
+    pub title: &'static str,
+    /// The sum at this moment.
+    pub now: String,
+    /// What it is a part of, such as `of 8 slots`; may be empty.
+    pub of: String,
+    /// Its means over the [`period`], oldest first; `None` where nobody watched.
+    pub hour: Vec<Option<f32>>,
+}
+
+impl HourChart {
+    /// The highest mean.
+    pub fn peak(&self) -> f32 {
+        self.hour.iter().flatten().copied().fold(0.0, f32::max)
+    }
+}
+
+/// The part of the last hour that charts show. It grows in steps of five minutes, so that a young daemon's charts are
+/// more than a stroke.
+fn recent(cluster: &Cluster) -> &[Option<Sample>] {
+    let (hour, step) = (&cluster.activities.hour, (5 * 60 / SAMPLE_SECONDS) as usize);
+    &hour[hour.iter().position(Option::is_some).unwrap_or(0) / step * step..]
+}
+
+/// The time that charts show: `last 5 min`.
+pub fn period(cluster: &Cluster) -> String {
+    format!("last {} min", recent(cluster).len() as u64 * SAMPLE_SECONDS / 60)
+}
+
+/// The sums over the machines that report.
+pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
+    let chart = |title, of, value: fn(Sample) -> f32| HourChart {
+        title,
+        now: rounded(value(cluster.activities.sample())),
+        of,
+        hour: recent(cluster).iter().map(|sample| sample.map(value)).collect(),
+    };
+    let slots: u32 = members.iter().filter_map(|one| one.activity.and(one.slots)).map(u32::from).sum();
+    [
+        chart("Tests per second", String::new(), |sample| sample.rate),
+        chart("Running", format!("in {slots} slot{}", if slots == 1 { "" } else { "s" }), |sample| {
+            sample.running
+        }),
+        chart("Queued", String::new(), |sample| sample.queued),
+        chart("Machines reporting", format!("of {}", cluster.trusted.len() + 1), |sample| sample.machines),
+    ]
+}
+
+/// `0`, `0.4`, `7`, `128`.
+pub fn rounded(value: f32) -> String {
+    if value < 10.0 { (value * 10.0).round() / 10.0 } else { value.round() }.to_string()
+}
+
+/// The daemon's version and age.
+pub fn daemon(cluster: &Cluster) -> String {
+    format!("peerd {}, up {}", cluster.own.software, span(cluster.now.saturating_sub(cluster.own.since)))
+}
+
+/// The figures of a machine, in the order of [`COLUMNS`].
+pub fn figures(Member { activity, slots, load, .. }: &Member<'_>) -> [Option<String>; 5] {
+    let running = activity.map_or(UNKNOWN.to_owned(), |activity| activity.tests.running.to_string());
+    [
+        slots.map(|slots| format!("{running} / {slots}")),
+        activity.map(|activity| rounded(activity.rate())),
+        activity.map(|activity| activity.tests.queued.to_string()),
+        load.and_then(|load| load.average).map(|hundredths| format!("{:.1}", hundredths as f32 / 100.0)),
+        activity
+            .and_then(|activity| activity.store)
+            .map(|store| if store.used == 0 { "empty".to_owned() } else { bytes(store.used) }),
+    ]
+}
+
+/// What a machine runs and for whom, each with how far that is.
+pub fn work(cluster: &Cluster, member: &Member<'_>) -> Vec<(String, String)> {
+    let own = member.runs().iter().map(|run| {
+        (
+            format!("{} for itself", subject(&run.subject)),
+            format!("{} running, {} done", run.here.running, run.here.ran),
+        )
+    });
+    let jobs = member
+        .jobs()
+        .iter()
+        .map(|job| (format!("{} for {}", subject(&job.subject), cluster.name(job.client)), stage(job)));
+    own.chain(jobs).chain(member.activity.into_iter().flat_map(others)).collect()
+}
+
+fn others(activity: &Activity) -> impl Iterator<Item = (String, String)> {
+    let all = usize::from(activity.served) + usize::from(activity.own_runs);
+    let unlisted = all.saturating_sub(activity.jobs.len() + activity.runs.len());
+    let counts = [(unlisted, "not listed"), (activity.waiting.into(), "waiting for a turn")];
+    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+    counts.map(|(count, what)| (format!("{count} run{}", if count == 1 { "" } else { "s" }), what.to_owned()))
+}
+
+fn stage(job: &JobActivity) -> String {
+    match job.stage {
+        JobStage::Receiving => "receiving inputs".to_owned(),
+        JobStage::Preparing => "preparing".to_owned(),
+        JobStage::Working => format!("{} running, {} done", job.tests.running, job.tests.ran),
+        JobStage::Ending => "cleaning up".to_owned(),
+    }
+}
+
+/// `v8/mjsunit`, as far as that is known.
+pub fn subject(Subject { tree, suite }: &Subject) -> String {
+    match (tree.as_str(), suite.as_str()) {
+        ("", "") => "a job".to_owned(),
+        (name, "") | ("", name) => name.to_owned(),
+        _ => format!("{tree}/{suite}"),
+    }
+}
+
+/// `120 of 500 tests in 12 s`.
+pub fn progress(run: &RunProgress) -> String {
+    match run.total {
+        Some(total) => format!("{} of {total} tests in {}", run.finished, span(run.seconds)),
+        None => format!("{} tests in {}, still listing", run.finished, span(run.seconds)),
+    }
+}
+
+/// A part of a whole, from 0 to 1 whatever a peer claims.
+pub fn fraction(part: u64, whole: u64) -> f32 {
+    (part as f32 / whole.max(1) as f32).min(1.0)
+}

@@ -1,0 +1,231 @@
+//! What `peerd top` draws: charts, and below them one of three views that scroll.
+
+use ratatui::Frame;
+use ratatui::crossterm::event::KeyCode;
+use ratatui::layout::Constraint::{Fill, Length};
+use ratatui::layout::{Layout, Rect};
+use ratatui::style::{Color, Style, Stylize};
+use ratatui::text::{Line, Span};
+use ratatui::widgets::{Paragraph, Sparkline, Tabs};
+use unicode_width::UnicodeWidthStr;
+
+use crate::peerd::cluster::words::{self, HourChart};
+use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
+
+const VIEWS: [&str; 3] = ["Machines", "Trust", "Refused"];
+/// The widths of [`words::COLUMNS`].
+const WIDTHS: [usize; 5] = [9, 8, 7, 6, 10];
+/// The width of a run's bar.
+const BAR: usize = 20;
+
+/// What the user has chosen to see.
+#[derive(Default)]
+pub struct TopScreen {
+    /// An index of [`VIEWS`].
+    view: usize,
+    /// Number of lines above the screen.
+    scroll: usize,
+    /// Number of lines on it.
+    page: usize,
+}
+
+impl TopScreen {
+    /// Handles a key.
+    pub fn press(&mut self, key: KeyCode) {
+        let Self { view, scroll, page } = *self;
+        (self.view, self.scroll) = match key {
+            KeyCode::Tab | KeyCode::Right => ((view + 1) % VIEWS.len(), 0),
+            KeyCode::BackTab | KeyCode::Left => ((view + VIEWS.len() - 1) % VIEWS.len(), 0),
+            KeyCode::Down | KeyCode::Char('j') => (view, scroll.saturating_add(1)),
+            KeyCode::Up | KeyCode::Char('k') => (view, scroll.saturating_sub(1)),
+            KeyCode::PageDown | KeyCode::Char(' ') => (view, scroll.saturating_add(page)),
+            KeyCode::PageUp => (view, scroll.saturating_sub(page)),
+            KeyCode::Home => (view, 0),
+            KeyCode::End => (view, usize::MAX),
+            _ => (view, scroll),
+        };
+    }
+
+    /// Draws the whole screen.
+    pub fn draw(&mut self, frame: &mut Frame<'_>, cluster: &Cluster) {
+        let [title, charts, body, foot] =
+            Layout::vertical([Length(2), Length(5), Fill(1), Length(1)]).areas(frame.area());
+        let name = format!("Cluster seen from {}  ", cluster.name(cluster.own.fingerprint));
+        frame.render_widget(
+            name.bold() + format!("{}; charts: {}", words::daemon(cluster), words::period(cluster)).dim(),
+            title,
+        );
+        let members = cluster.members();
+        let areas: [Rect; 4] = Layout::horizontal([Fill(1); 4]).spacing(2).areas(charts);
+        for (one, area) in words::charts(cluster, &members).iter().zip(areas) {
+            chart(frame, one, area);
+        }
+        let width = body.width.into();
+        let mut lines = match self.view {
+            0 => [warnings(cluster, width), runs(cluster, &members), machines(cluster, &members, width)]
+                .concat(),
+            1 => chains(cluster, &cluster.trust(), "", ""),
+            _ => refused(cluster, width),
+        };
+        lines.extend(cluster.left_out().map(Line::from));
+        self.page = body.height.into();
+        let hidden = lines.len().saturating_sub(self.page);
+        self.scroll = self.scroll.min(hidden);
+        frame.render_widget(Paragraph::new(lines.split_off(self.scroll)), body);
+        let more = if hidden > 0 {
+            format!("↑ {} ↓ {}  ", self.scroll, hidden - self.scroll)
+        } else {
+            String::new()
+        };
+        let [tabs, keys] = Layout::horizontal([Length(28), Fill(1)]).areas(foot);
+        frame.render_widget(Tabs::new(VIEWS).select(self.view), tabs);
+        frame.render_widget(Line::from(format!("{more}Tab: view  q: quit")).dim().right_aligned(), keys);
+    }
+}
+
+fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
+    let [text, bars] = Layout::vertical([Length(2), Length(2)]).areas(area);
+    let now = chart.now.as_str().bold() + format!(" {}", chart.of).dim();
+    frame.render_widget(Paragraph::new(vec![chart.title.dim().into(), now]), text);
+    let (width, samples, peak) = (usize::from(bars.width), chart.hour.len(), chart.peak().max(1.0));
+    // Two lines have 16 steps. Zero gets the first one, so that it differs from a gap.
+    let column = |at: usize| {
+        let part = chart.hour.get(at * samples / width..((at + 1) * samples).div_ceil(width))?;
+        part.iter().flatten().map(|value| 1 + (15.0 * value / peak).round() as u64).max()
+    };
+    frame.render_widget(Sparkline::default().data((0..width).map(column)).max(16).cyan(), bars);
+}
+
+fn warnings(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
+    let lines = cluster.own.warnings.iter().flat_map(|warning| wrapped("warning: ", warning, width));
+    lines.map(Stylize::yellow).collect()
+}
+
+fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    for member in members {
+        for run in member.runs() {
+            let done =
+                run.total.map_or(0, |total| (words::fraction(run.finished, total) * BAR as f32) as usize);
+            let mut bar = "━".repeat(done).cyan()
+                + "─".repeat(BAR - done).dim()
+                + Span::from(format!(" {}", words::progress(run)));
+            bar.extend((run.unexpected > 0).then(|| format!(", {} unexpected", run.unexpected).red()));
+            lines.extend([
+                words::subject(&run.subject).bold() + format!(" from {}", cluster.name(member.key)).dim(),
+                bar,
+            ]);
+        }
+    }
+    if lines.is_empty() {
+        lines.push(words::NO_RUNS.dim().into());
+    }
+    lines.push(Line::default());
+    lines
+}
+
+fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line<'static>> {
+    let names = members.iter().map(|member| cluster.name(member.key).width()).fold(12, usize::max);
+    let row = |name: &str, state: Span<'static>, figures: [&str; 5], place: &str| {
+        let gap = |used: usize, of: usize| Span::from(" ".repeat(of.saturating_sub(used)));
+        let mut line =
+            name.to_owned().bold() + gap(name.width(), names + 2) + state.clone() + gap(state.width(), 8);
+        line.extend(
+            figures.iter().zip(WIDTHS).map(|(figure, width)| Span::from(format!(" {figure:>width$}"))),
+        );
+        // A cut address would look like another one.
+        line.extend((line.width() + 2 + place.width() <= width).then(|| format!("  {place}").dim()));
+        line
+    };
+    let mut lines = vec![row("Machine", "State".into(), words::COLUMNS, "").style(Style::new().reversed())];
+    for member in members {
+        let color = match member.state {
+            MemberState::Busy => Color::Cyan,
+            MemberState::Ready => Color::Green,
+            MemberState::Draining => Color::Yellow,
+            MemberState::Unusable => Color::Red,
+            MemberState::Spare | MemberState::Away => Color::Reset,
+        };
+        let figures = words::figures(member);
+        let figures = figures.each_ref().map(|figure| figure.as_deref().unwrap_or(words::UNKNOWN));
+        lines.push(row(&cluster.name(member.key), member.state.word().fg(color), figures, &member.place));
+        lines.extend(member.trouble.iter().flat_map(|trouble| wrapped("  ", trouble, width)));
+        lines.extend(
+            words::work(cluster, member)
+                .into_iter()
+                .map(|(what, stage)| Span::from(format!("  {what}  ")) + stage.dim()),
+        );
+    }
+    lines
+}
+
+/// The lines of a node, after `edge`, and of all below it, after `trunk`.
+fn chains(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> Vec<Line<'static>> {
+    let mut lines =
+        vec![edge.to_owned().dim() + cluster.name(node.key).bold() + format!("  {}", node.returned).dim()];
+    for (at, next) in node.approves.iter().enumerate() {
+        let (edge, below) =
+            if at + 1 == node.approves.len() { ("└─ ", "   ") } else { ("├─ ", "│  ") };
+        lines.extend(chains(cluster, next, &format!("{trunk}{edge}"), &format!("{trunk}{below}")));
+    }
+    lines
+}
+
+fn refused(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    for one in cluster.turned_away() {
+        lines.push(one.who.bold() + format!("  {}", one.details).dim());
+        lines.extend(wrapped("  ", &one.why, width));
+    }
+    if lines.is_empty() {
+        lines.push(words::NO_REFUSALS.dim().into());
+    }
+    lines
+}
+
+/// Breaks a text between words. A `Paragraph` that wraps would neither indent, nor say how far it can scroll.
+fn wrapped(start: &str, text: &str, width: usize) -> Vec<Line<'static>> {
+    let (mut lines, mut line) = (Vec::new(), start.to_owned());
+    for word in text.split_inclusive(' ') {
+        if line.width() + word.width() > width {
+            lines.push(std::mem::replace(&mut line, " ".repeat(start.len())).into());
+        }
+        line += word;
+    }
+    lines.push(line.into());
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use ratatui::Terminal;
+    use ratatui::backend::TestBackend;
+
+    use super::*;
+    use crate::peerd::cluster::example::cluster;
+
+    fn drawn(width: u16, height: u16, keys: &[KeyCode]) -> String {
+        let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+        let mut screen = TopScreen::default();
+        keys.iter().for_each(|key| screen.press(*key));
+        terminal.draw(|frame| screen.draw(frame, &cluster("v8"))).unwrap();
+        terminal.backend().to_string()
+    }
+
+    #[test]
+    fn all_views() {
+        let views = [
+            drawn(90, 21, &[]),
+            drawn(80, 12, &[KeyCode::Tab]),
+            drawn(60, 13, &[KeyCode::Left, KeyCode::End]),
+        ];
+        insta::assert_snapshot!(views.join("\n"));
+    }
+
+    #[test]
+    fn no_terminal_is_too_small_or_too_wide() {
+        for (width, height) in [(1, 0), (1, 1), (5, 40), (700, 9)] {
+            drawn(width, height, &[KeyCode::End, KeyCode::Down]);
+        }
+    }
+}

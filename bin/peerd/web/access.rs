@@ -1,0 +1,111 @@
+//! Who may read. Every local user, and every web page in their browsers, can connect.
+//!
+//! A login is a file in the home, named by the digest of its address: only the owner can make one, and only one request
+//! can remove it. The address has a random *place*, the path for which the cookie is valid. Browsers send cookies to
+//! all ports of a host, so a cookie for `/` would reach any other user's server.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use blake3::Hash;
+use flotilla_actors::trust::identity::{Home, HomeError};
+
+use crate::host;
+use crate::peerd::error::{CommandError, FEWEST_TOKEN_CHARS, ServeError};
+
+/// How long the address of a login is valid.
+pub const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
+const LOGINS: &str = "data/logins";
+const COOKIE: &str = "flotilla=";
+
+/// The secrets of a running server. Digests are compared in constant time.
+pub struct Access {
+    logins: PathBuf,
+    /// Signs places. It is new at each start, which ends all sessions.
+    key: [u8; 32],
+    metrics: Hash,
+}
+
+impl Access {
+    /// Reads the token of `/metrics`, which is created if it is missing.
+    pub fn new(home: &Home, token_file: &Path) -> Result<Self, CommandError> {
+        let token = home.secret(token_file, &format!("{}\n", random_word()?))?;
+        let token = token.trim();
+        if token.len() < FEWEST_TOKEN_CHARS || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(ServeError::Token(home.path().join(token_file)).into());
+        }
+        Ok(Self { logins: home.path().join(LOGINS), key: random()?, metrics: blake3::hash(token.as_bytes()) })
+    }
+
+    /// Uses up a login. Returns the value of `Set-Cookie` if it was valid.
+    pub fn log_in(&self, place: &str, query: &str) -> Option<String> {
+        let file = self.logins.join(login_file(&format!("{place}/?{query}")));
+        let is_valid = !has_expired(&file) && fs::remove_file(&file).is_ok();
+        // Without `Path`, it is valid for the place as the browser sees it, also below the prefix of a proxy.
+        is_valid.then(|| format!("{COOKIE}{}; HttpOnly; SameSite=Strict", self.signature(place)))
+    }
+
+    /// Whether a `Cookie` header has the cookie of this place. Servers on other ports can add some of the same name.
+    pub fn admits_reader(&self, place: &str, cookies: &str) -> bool {
+        let signature = self.signature(place);
+        let mut values = cookies.split(';').filter_map(|cookie| cookie.trim().strip_prefix(COOKIE));
+        values.any(|value| Hash::from_hex(value).is_ok_and(|value| value == signature))
+    }
+
+    /// Whether an `Authorization` header has the token of `/metrics`.
+    pub fn admits_scraper(&self, authorization: &str) -> bool {
+        authorization.split_once(' ').is_some_and(|(scheme, token)| {
+            scheme.eq_ignore_ascii_case("bearer") && blake3::hash(token.trim().as_bytes()) == self.metrics
+        })
+    }
+
+    fn signature(&self, place: &str) -> Hash {
+        blake3::keyed_hash(&self.key, place.as_bytes())
+    }
+}
+
+/// Makes a login at `origin`, and removes expired ones. Returns its address and its file, whose text `content` makes
+/// of the address.
+pub fn new_login(
+    home: &Home,
+    origin: &str,
+    content: fn(&str) -> String,
+) -> Result<(String, PathBuf), HomeError> {
+    let files = fs::read_dir(home.path().join(LOGINS)).into_iter().flatten().flatten();
+    for file in files.map(|file| file.path()).filter(|file| has_expired(file)) {
+        // One that stays is still not accepted.
+        let _ = fs::remove_file(file);
+    }
+    let login = format!("{}/?token={}", random_word()?, random_word()?);
+    let (address, file) = (format!("{origin}/{login}"), Path::new(LOGINS).join(login_file(&login)));
+    home.secret(&file, &content(&address))?;
+    Ok((address, home.path().join(file)))
+}
+
+fn login_file(login: &str) -> String {
+    format!("{}.html", blake3::hash(login.as_bytes()))
+}
+
+fn has_expired(file: &Path) -> bool {
+    // The clock of a file server may be a little ahead.
+    let age = |made: std::time::SystemTime| made.elapsed().unwrap_or_else(|ahead| ahead.duration());
+    !file.metadata().and_then(|file| file.modified()).is_ok_and(|made| age(made) < LOGIN_TIME)
+}
+
+/// Whether a `Host` header names loopback. Any port will do, for `ssh -L`.
+pub fn is_local_host(header: &str) -> bool {
+    host::split(header).is_ok_and(|(host, _)| {
+        ["127.0.0.1", "localhost", "::1"].iter().any(|own| host.eq_ignore_ascii_case(own))
+    })
+}
+
+fn random<const N: usize>() -> Result<[u8; N], HomeError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(HomeError::Random)?;
+    Ok(bytes)
+}
+
+fn random_word() -> Result<String, HomeError> {
+    Ok(format!("{:032x}", u128::from_le_bytes(random()?)))
+}

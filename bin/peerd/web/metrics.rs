@@ -1,0 +1,142 @@
+//! `/metrics`. A daemon reports only on itself, so sums over daemons count nothing twice, and no peer chooses a label.
+
+use flotilla_messages::port::activity::Activity;
+use flotilla_messages::port::local::Overview;
+use prometheus_client::encoding::prometheus_text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::{Registry, Unit};
+
+use crate::peerd::cluster::{Cluster, MemberState};
+
+/// The format of [`text`].
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+type ByLabel<M> = Family<[(&'static str, String); 1], M>;
+
+/// All metrics.
+pub fn text(cluster: &Cluster) -> String {
+    let mut registry = Registry::with_prefix("peerd");
+    of_daemon(&mut registry, &cluster.own);
+    of_work(&mut registry, &cluster.activities.own);
+    of_network(&mut registry, cluster);
+    let mut text = String::new();
+    // Writing to a `String` cannot fail.
+    let _ = encode(&mut text, &registry);
+    text
+}
+
+fn of_daemon(all: &mut Registry, own: &Overview) {
+    all.register("build", "The version of the daemon", Info::new([("version", own.software.clone())]));
+    all.register_with_unit(
+        "start_time",
+        "When the daemon started, since 1970",
+        Unit::Seconds,
+        gauge(own.since),
+    );
+    all.register("warnings", "Warnings that `peerd status` shows", gauge(own.warnings.len()));
+    all.register("draining", "1 if the daemon starts no more tests of clients", gauge(own.load.draining));
+    all.register("slots", "Job slots of this machine", gauge(own.jobs));
+    all.register(
+        "reserved_slots",
+        "Job slots that this machine's own runs have reserved",
+        gauge(own.load.claimed),
+    );
+}
+
+fn of_work(all: &mut Registry, own: &Activity) {
+    let tests = own.tests;
+    let outcomes =
+        [("expected", tests.ran.saturating_sub(tests.unexpected)), ("unexpected", tests.unexpected)];
+    all.register(
+        "tests",
+        "Tests that ran on this machine, for clients and own runs",
+        counters("outcome", &outcomes),
+    );
+    all.register("running_tests", "Tests that are running on this machine", gauge(tests.running));
+    all.register("queued_tests", "Tests of clients that wait for a job slot", gauge(tests.queued));
+    let clients = [("served", own.served.into()), ("waiting", own.waiting.into())];
+    all.register("clients", "Runs of other machines that use this one", gauges("state", &clients));
+    all.register("runs", "Runs that were started on this machine and still go on", gauge(own.own_runs));
+    if let Some(store) = own.store {
+        all.register_with_unit(
+            "store_used",
+            "Disk space of the stored inputs",
+            Unit::Bytes,
+            gauge(store.used),
+        );
+        all.register_with_unit(
+            "store_limit",
+            "The limit of the stored inputs",
+            Unit::Bytes,
+            gauge(store.limit),
+        );
+    }
+}
+
+fn of_network(all: &mut Registry, cluster: &Cluster) {
+    let states: Vec<_> = cluster.trusted.iter().map(|peer| cluster.member(peer).state).collect();
+    let peers =
+        MemberState::ALL.map(|state| (state.word(), states.iter().filter(|one| **one == state).count()));
+    all.register("peers", "Trusted peers", gauges("state", &peers));
+    all.register("strangers", "Known machines that are not trusted", gauge(cluster.strangers.len()));
+    let refused: Vec<_> = cluster.own.ports.iter().map(|port| (port.name.as_str(), port.refused)).collect();
+    all.register("refused_connections", "Connections that were refused", counters("port", &refused));
+    if let Some(heard) = cluster.own.discovery {
+        let results = [
+            ("good", heard.good),
+            ("forged", heard.forged),
+            ("malformed", heard.malformed),
+            ("replayed", heard.replayed),
+            ("dropped", heard.dropped),
+        ];
+        all.register("datagrams", "Datagrams that discovery received", counters("result", &results));
+    }
+}
+
+fn gauge(value: impl TryInto<i64>) -> ConstGauge {
+    ConstGauge::new(value.try_into().unwrap_or(i64::MAX))
+}
+
+fn gauges(label: &'static str, values: &[(&str, usize)]) -> ByLabel<Gauge> {
+    let family = ByLabel::<Gauge>::default();
+    for &(name, value) in values {
+        family.get_or_create(&[(label, name.to_owned())]).set(value.try_into().unwrap_or(i64::MAX));
+    }
+    family
+}
+
+fn counters(label: &'static str, values: &[(&str, u64)]) -> ByLabel<Counter> {
+    let family = ByLabel::<Counter>::default();
+    for &(name, value) in values {
+        family.get_or_create(&[(label, name.to_lowercase())]).inc_by(value);
+    }
+    family
+}
+
+/// The table in `docs/watching.md`, made of what a scrape returns.
+#[cfg(test)]
+pub fn table_of_metrics() -> String {
+    let text = text(&crate::peerd::cluster::example::cluster("v8"));
+    let mut table = "| metric | type | label | meaning |\n|---|---|---|---|\n".to_owned();
+    for family in text.split("# HELP ").skip(1) {
+        let mut lines = family.lines();
+        let (_, help) = lines.next().unwrap().split_once(' ').unwrap();
+        let (_, kind) = lines.next().unwrap().rsplit_once(' ').unwrap();
+        let mut samples: Vec<Vec<_>> = lines
+            .filter(|line| !line.starts_with('#'))
+            .map(|line| line.split(['{', '=', '"', ' ']).collect())
+            .collect();
+        samples.sort();
+        let values: Vec<_> = samples.iter().filter_map(|sample| sample.get(3).copied()).collect();
+        let label = match values.len() {
+            0 => String::new(),
+            1 => format!("`{}`", samples[0][1]),
+            _ => format!("`{}`: {}", samples[0][1], values.join(", ")),
+        };
+        table += &format!("| `{}` | {kind} | {label} | {help} |\n", samples[0][0]);
+    }
+    table
+}

@@ -1,0 +1,68 @@
+// Keeps the page up to date. Each event is the HTML of one part; the daemon has escaped it.
+
+// The clock is a part, so a daemon that works is never silent for this long.
+const PATIENCE_MS = 12_000;
+
+const live = document.getElementById("live");
+const pause = document.getElementById("pause");
+let events, silence;
+let paused = false;
+
+// Changes only what differs, so that focus, selection and the place of a screen reader stay.
+function update(old, fresh) {
+  if (old.isEqualNode(fresh)) return;
+  if (old.nodeName !== fresh.nodeName) return old.replaceWith(fresh);
+  if (old instanceof Text) {
+    old.data = fresh.data;
+    return;
+  }
+  for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  const children = [...fresh.childNodes];
+  while (old.childNodes.length > children.length) old.lastChild.remove();
+  children.forEach((child, at) => (old.childNodes[at] ? update(old.childNodes[at], child) : old.append(child)));
+}
+
+function show(tone, text) {
+  // A screen reader would announce it again.
+  if (live.textContent === text) return;
+  live.textContent = text;
+  live.className = tone;
+}
+
+function expectNews() {
+  clearTimeout(silence);
+  silence = setTimeout(() => show("bad", "Out of date: peerd does not answer"), PATIENCE_MS);
+}
+
+function connect() {
+  events?.close();
+  clearTimeout(silence);
+  // A browser has only six connections for all tabs of a server.
+  if (paused || document.hidden) return show("neutral", "Paused");
+  show("neutral", "Connecting");
+  expectNews();
+  events = new EventSource("events");
+  events.onmessage = ({ data }) => {
+    const template = document.createElement("template");
+    template.innerHTML = data;
+    const part = template.content.firstElementChild;
+    update(document.getElementById(part.id), part);
+    show("good", "Live");
+    expectNews();
+  };
+  events.onerror = () => {
+    clearTimeout(silence);
+    const refused = events.readyState === EventSource.CLOSED;
+    show("bad", refused ? "Out of date: run “peerd web” again" : "Out of date: peerd does not answer");
+  };
+}
+
+pause.hidden = false;
+pause.addEventListener("click", () => {
+  paused = !paused;
+  pause.textContent = paused ? "Resume" : "Pause";
+  connect();
+});
+document.addEventListener("visibilitychange", connect);
+connect();

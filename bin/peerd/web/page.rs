@@ -1,0 +1,304 @@
+//! The templates. Addresses are relative, so that a proxy can serve the page below any prefix.
+
+use std::time::{Duration, SystemTime};
+
+use flotilla_messages::port::activity::RunProgress;
+use maud::{DOCTYPE, Markup, html};
+
+use crate::format::{bytes, time};
+use crate::peerd::cluster::words::{self, HourChart};
+use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
+
+/// The page, complete without its script.
+pub fn whole(cluster: &Cluster) -> String {
+    let [clock, warnings, hour, runs, machines, trust, refused] = parts(cluster);
+    let name = cluster.name(cluster.own.fingerprint);
+    let body = html! {
+        header.wrap {
+            img src="../icon.svg" alt="" width="36" height="36";
+            div { h1 { "Cluster " span.muted { "seen from " (name) } } (clock) }
+            div.controls {
+                noscript { a href="./" { "Reload" } }
+                span #live role="status" {}
+                button #pause type="button" hidden { "Pause" }
+            }
+        }
+        main.wrap { (warnings) (hour) (runs) (machines) div.pair { (trust) (refused) } }
+    };
+    document(&name, &html! { script type="module" src="../page.js" {} }, &body)
+}
+
+/// The parts that change. Each is one element, and replaces the one with its id.
+pub fn parts(cluster: &Cluster) -> [Markup; 7] {
+    let members = cluster.members();
+    let now = time(SystemTime::UNIX_EPOCH + Duration::from_secs(cluster.now));
+    [
+        html! { p #clock .muted { (words::daemon(cluster)) " · " time { (now) } " UTC" } },
+        html! { div #warnings { @for text in &cluster.own.warnings { p.note.warn { (with_code(text)) } } } },
+        html! {
+            section #hour {
+                h2.unseen { "Now and in the last hour" }
+                @for one in words::charts(cluster, &members) { (chart(&one, &words::period(cluster))) }
+            }
+        },
+        runs(cluster, &members),
+        machines(cluster, &members),
+        html! {
+            section #trust .card {
+                h2 { "Trust" }
+                p.muted { "The shortest chain of approvals from this machine to each peer." }
+                div.graph tabindex="0" role="group" aria-label="Chains of approvals" {
+                    ul { (chains(cluster, &cluster.trust())) }
+                }
+            }
+        },
+        refused(cluster),
+    ]
+}
+
+/// What a browser without a valid login sees.
+pub fn locked() -> String {
+    let body = html! {
+        main.card.alone {
+            h1 { "This page needs a new address" }
+            p { "Run " code { "peerd web" } " on the daemon's machine, and open the address that it prints." }
+            p.muted { "Each address works once. You stay logged in until the browser or the daemon ends." }
+        }
+    };
+    document("Not logged in", &html! {}, &body)
+}
+
+/// Leads from a login to the page.
+pub fn entering() -> String {
+    document("Logged in", &refresh("./"), &html! { main.alone { a href="./" { "Go on to the cluster" } } })
+}
+
+/// A file that leads a browser to this address.
+pub fn opener(address: &str) -> String {
+    html! { (DOCTYPE) title { "Flotilla" } (refresh(address)) a href=(address) { "Log in" } }.0
+}
+
+fn refresh(address: &str) -> Markup {
+    html! { meta http-equiv="refresh" content={ "0; url=" (address) }; }
+}
+
+fn document(title: &str, head: &Markup, body: &Markup) -> String {
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Flotilla" }
+                link rel="icon" href="../icon.svg";
+                link rel="stylesheet" href="../page.css";
+                (head)
+            }
+            body { (body) }
+        }
+    };
+    document.0
+}
+
+fn chart(chart: &HourChart, period: &str) -> Markup {
+    let (line, area) = outlines(&chart.hour, chart.peak());
+    let size = format!("0 0 {} 100", chart.hour.len());
+    html! {
+        div.card {
+            h3 { (chart.title) }
+            p { strong { (chart.now) } " " span.muted { (chart.of) } }
+            svg viewBox=(size) preserveAspectRatio="none" aria-hidden="true" {
+                path.area d=(area) {}
+                path.line d=(line) {}
+            }
+            p.axis { span { (period) } " " span { "peak " (words::rounded(chart.peak())) } }
+        }
+    }
+}
+
+/// The SVG paths of a chart's line and of the area below it. Both have gaps where values are missing.
+fn outlines(values: &[Option<f32>], peak: f32) -> (String, String) {
+    let height = |value: &f32| 100 - (100.0 * value / peak.max(1.0)) as i32;
+    let (mut line, mut area, mut left) = (String::new(), String::new(), 0);
+    for stretch in values.split(Option::is_none) {
+        if let [Some(first), ..] = stretch {
+            let mut path = format!("M{left} {}", height(first));
+            path.extend(
+                stretch.iter().flatten().zip(left + 1..).map(|(value, x)| format!("L{x} {}", height(value))),
+            );
+            line += &path;
+            area += &format!("{path}V100H{left}Z");
+        }
+        left += stretch.len() + 1;
+    }
+    (line, area)
+}
+
+fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
+    html! {
+        section #runs .card {
+            h2 { "Runs" }
+            @if members.iter().all(|member| member.runs().is_empty()) {
+                p.muted { (words::NO_RUNS) }
+            } @else {
+                ul {
+                    @for member in members {
+                        @for one in member.runs() { (run(&cluster.name(member.key), one)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn run(machine: &str, run: &RunProgress) -> Markup {
+    html! {
+        li {
+            p { b { (words::subject(&run.subject)) } span.muted { " from " (machine) } }
+            (bar(run.total.map_or(0.0, |total| words::fraction(run.finished, total))))
+            p.progress {
+                @if run.unexpected > 0 { span.badge.bad { (run.unexpected) " unexpected" } " " }
+                (words::progress(run))
+            }
+        }
+    }
+}
+
+/// A picture of a figure that stands beside it.
+fn bar(fraction: f32) -> Markup {
+    html! { svg.bar aria-hidden="true" { rect width=(format!("{:.1}%", fraction * 100.0)) height="100%" {} } }
+}
+
+fn machines(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
+    html! {
+        section #machines .card {
+            h2 #machines-title { "Machines" }
+            table aria-labelledby="machines-title" {
+                thead { tr {
+                    @for title in ["Machine", "State", "Work"] { th scope="col" { (title) } }
+                    @for title in words::COLUMNS { th.number scope="col" { (title) } }
+                } }
+                tbody { @for member in members { (machine(cluster, member)) } }
+            }
+            @if cluster.trusted.is_empty() {
+                p.note { (with_code("To add a machine, run `peerd pair` there and here.")) }
+            }
+            @if let Some(rest) = cluster.left_out() { p.note { (with_code(&rest)) } }
+        }
+    }
+}
+
+fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
+    let tone = match member.state {
+        MemberState::Busy => "active",
+        MemberState::Ready => "good",
+        MemberState::Draining => "warn",
+        MemberState::Unusable => "bad",
+        MemberState::Spare | MemberState::Away => "neutral",
+    };
+    let used = member
+        .activity
+        .zip(member.slots)
+        .map(|(activity, slots)| bar(words::fraction(activity.tests.running.into(), slots.into())));
+    let store = member.activity.and_then(|activity| activity.store);
+    let below = [used, None, None, None, store.map(|store| html! { small { "of " (bytes(store.limit)) } })];
+    html! {
+        tr {
+            th scope="row" { b { (cluster.name(member.key)) } small { (member.place) } }
+            td.state { span.badge.(tone) { (member.state.word()) } }
+            td.work {
+                @if let Some(trouble) = &member.trouble { p.muted { (with_code(trouble)) } }
+                @for (what, stage) in words::work(cluster, member) { p { (what) " " span.muted { (stage) } } }
+            }
+            @for ((title, figure), below) in words::COLUMNS.iter().zip(words::figures(member)).zip(below) {
+                td.number data-title=(title) {
+                    @if let Some(figure) = figure {
+                        (figure)
+                    } @else {
+                        span.muted role="img" aria-label="not known" { (words::UNKNOWN) }
+                    }
+                    (below.unwrap_or_default())
+                }
+            }
+        }
+    }
+}
+
+/// Nested lists, which the stylesheet draws as a graph.
+fn chains(cluster: &Cluster, node: &TrustNode) -> Markup {
+    let name = cluster.name(node.key);
+    html! {
+        li {
+            div.node title=(node.key) { b { (name) } small { (node.returned) } }
+            @if !node.approves.is_empty() {
+                ul aria-label={ "approved by " (name) } {
+                    @for next in &node.approves { (chains(cluster, next)) }
+                }
+            }
+        }
+    }
+}
+
+fn refused(cluster: &Cluster) -> Markup {
+    let all = cluster.turned_away();
+    html! {
+        section #refused .card {
+            h2 { "Refused" }
+            @if all.is_empty() {
+                p.muted { (words::NO_REFUSALS) }
+            } @else {
+                p.muted { "Strangers, by the names that they claim, and the latest refused connections." }
+                ul {
+                    @for one in all { li { b { (one.who) } small { (one.details) } p { (with_code(&one.why)) } } }
+                }
+            }
+        }
+    }
+}
+
+/// Shows what is between backticks as code.
+fn with_code(text: &str) -> Markup {
+    html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::Fingerprint;
+    use flotilla_messages::port::local::PeerView;
+
+    use super::*;
+    use crate::peerd::cluster::example::cluster;
+
+    #[test]
+    fn the_page_without_its_script() {
+        let page = whole(&cluster("v8"));
+        let blocks = ["<section", "<div", "<tr", "<td", "<li", "<p>", "<p ", "<path"];
+        insta::assert_snapshot!(blocks.iter().fold(page, |page, tag| page.replace(tag, &format!("\n{tag}"))));
+    }
+
+    #[test]
+    fn html_and_control_characters_in_names_are_shown_as_text() {
+        let mut cluster = cluster("<i>\"\x1b[2J\n\u{202e}");
+        cluster.strangers[0].name = Some("<i>".into());
+        cluster.own.ports[1].refusals[0].reason = "`<i>`<i>".into();
+        let page = whole(&cluster);
+        assert!(page.contains(r"&lt;i&gt;&quot;\x1b[2J\n\u{202e}") && !page.contains("<i>"), "{page}");
+    }
+
+    #[test]
+    fn a_crowd_is_counted_and_hides_no_machine_that_reports() {
+        let Cluster { now, own, activities, mut trusted, .. } = cluster("v8");
+        for number in 6..=255 {
+            let key = Fingerprint([number; 32]);
+            trusted.push(PeerView { fingerprint: key, chain: vec![key], name: None, ..trusted[0].clone() });
+        }
+        let page = whole(&Cluster::new(now, own, trusted, activities));
+        assert!(page.contains("not shown: 52.") && page.contains("v8/mjsunit for alpha"));
+    }
+
+    #[test]
+    fn a_chart_has_gaps_where_nobody_watched() {
+        let (line, _) = outlines(&[None, Some(2.0), Some(1.0), None, Some(0.0)], 2.0);
+        assert_eq!(line, "M1 0L2 0L3 50M4 100L5 100");
+    }
+}

@@ -1,0 +1,253 @@
+//! Attacks on the page, on `/metrics` and on `peerd top`: by local users, by web pages, and by names.
+
+use std::fs::{self, File, Permissions};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+use crate::guest::Guest;
+use crate::machine::{Lan, Machine, WEB, befriend, failed, succeeded, until};
+use crate::support::terminal::Terminal;
+use crate::support::{Fixture, copy};
+
+/// A client of a daemon's server.
+struct Http(SocketAddr);
+
+impl Http {
+    fn of(machine: &Machine) -> Self {
+        Self(machine.ports().unwrap().web.unwrap())
+    }
+
+    fn send(&self, bytes: &str) -> TcpStream {
+        let mut stream = TcpStream::connect(self.0).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        // The server may have closed it already.
+        let _ = stream.write_all(bytes.as_bytes());
+        stream
+    }
+
+    fn open(&self, path: &str, header: &str) -> TcpStream {
+        self.send(&format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n"))
+    }
+
+    fn get(&self, path: &str, header: &str) -> String {
+        whole(self.open(path, header))
+    }
+
+    /// Returns the path of the page, and the header with its cookie.
+    fn log_in(&self, path: &str) -> (String, String) {
+        let answer = self.get(path, NOTHING);
+        let cookie = answer.lines().find_map(|line| line.strip_prefix("set-cookie: ")).expect(&answer);
+        let cookie = cookie.strip_suffix("; HttpOnly; SameSite=Strict").unwrap();
+        (path.split_once('?').unwrap().0.to_owned(), format!("Cookie: flotilla=planted; {cookie}"))
+    }
+}
+
+/// A header without a secret.
+const NOTHING: &str = "Accept: */*";
+
+/// What arrives until the connection is closed or reset.
+fn whole(mut stream: TcpStream) -> String {
+    let mut answer = String::new();
+    let _ = stream.read_to_string(&mut answer);
+    answer
+}
+
+fn code(answer: &str) -> &str {
+    answer.split(' ').nth(1).unwrap_or("closed")
+}
+
+fn serving() -> (Machine, Http) {
+    let machine = Machine::with_page("alpha");
+    machine.start(&[]);
+    let http = Http::of(&machine);
+    (machine, http)
+}
+
+/// Returns the path of a new login.
+fn login(machine: &Machine) -> String {
+    machine.done(&["web", "--port=8000"]).trim().strip_prefix("http://127.0.0.1:8000").unwrap().to_owned()
+}
+
+fn bearer(machine: &Machine) -> String {
+    format!(
+        "Authorization: Bearer {}",
+        fs::read_to_string(machine.path("data/metrics.token")).unwrap().trim()
+    )
+}
+
+#[test]
+fn a_wrong_used_or_old_token_opens_nothing() {
+    let (machine, http) = serving();
+    let path = login(&machine);
+    for wrong in ["/", &path[..path.len() - 1], &path.replacen('/', "/0", 1), "/x/?token=../metrics.token"] {
+        let answer = http.get(wrong, NOTHING);
+        assert!(
+            code(&answer) == "403" && answer.contains("peerd web") && !answer.contains("alpha"),
+            "{answer}"
+        );
+    }
+    let (page, cookie) = http.log_in(&path);
+    let answer = http.get(&page, &cookie);
+    for part in
+        ["seen from alpha", "content-security-policy: default-src 'none';", "referrer-policy: no-referrer"]
+    {
+        assert!(answer.contains(part), "{answer}");
+    }
+    for path in [&path, &page, &format!("{page}events")] {
+        assert_eq!(code(&http.get(path, &bearer(&machine))), "403", "{path}");
+    }
+    assert_eq!(code(&http.get("/elsewhere/", &cookie)), "403");
+    assert!(!machine.log().contains(path.split_once('=').unwrap().1));
+
+    let old = login(&machine);
+    let file = fs::read_dir(machine.path("data/logins")).unwrap().next().unwrap().unwrap().path();
+    File::open(file).unwrap().set_modified(SystemTime::now() - Duration::from_secs(301)).unwrap();
+    assert_eq!(code(&http.get(&old, NOTHING)), "403");
+
+    let _reader = http.open(&format!("{page}events"), &cookie);
+    succeeded(machine.serving("restart", &[]).output().unwrap());
+    assert_eq!(code(&Http::of(&machine).get(&page, &cookie)), "403");
+}
+
+#[test]
+fn other_host_names_and_methods_are_refused_even_with_the_cookie() {
+    let (machine, http) = serving();
+    let (page, cookie) = http.log_in(&login(&machine));
+    let ask = |method, host| {
+        whole(http.send(&format!(
+            "{method} {page} HTTP/1.1\r\nHost: {host}\r\nX-Forwarded-Host: localhost\r\n{cookie}\r\n\r\n"
+        )))
+    };
+    for host in ["evil.example:9995", "localhost.evil.example", "127.0.0.1.evil.example", "0.0.0.0"] {
+        assert_eq!(code(&ask("GET", host)), "421", "{host}");
+    }
+    for host in ["127.0.0.1:9995", "LOCALHOST:8000", "[::1]", "[::1]:1"] {
+        assert_eq!(code(&ask("GET", host)), "200", "{host}");
+    }
+    assert_eq!(code(&ask("POST", "localhost")), "405");
+    assert_eq!(code(&whole(http.send("\0\x1b nonsense\r\n\r\n"))), "400");
+    assert!(!machine.log().contains(" error "), "{}", machine.log());
+}
+
+#[test]
+fn metrics_need_the_token_of_a_private_file() {
+    let (machine, http) = serving();
+    assert!(http.get("/metrics", &bearer(&machine)).contains("\npeerd_running_tests 0\n"));
+    for wrong in [NOTHING, "Authorization: Bearer ", &format!("{}0", bearer(&machine))] {
+        assert_eq!(code(&http.get("/metrics", wrong)), "401");
+    }
+    machine.done(&["stop"]);
+    let file = machine.path("data/metrics.token");
+    fs::write(&file, "\n").unwrap();
+    failed(machine.serving("start", &[]).output().unwrap(), 1, &["metrics.token", "at least 16"]);
+    fs::set_permissions(&file, Permissions::from_mode(0o640)).unwrap();
+    failed(machine.serving("start", &[]).output().unwrap(), 1, &["metrics.token", "chmod 600"]);
+}
+
+#[test]
+fn no_login_is_made_for_a_port_that_the_daemon_does_not_have() {
+    let (machine, squatter) = (Machine::running(), TcpListener::bind("127.0.0.1:0").unwrap());
+    machine.refused(&["web"], 1, &["the page is off", "peerd.toml"]);
+    let taken = format!("--set=web.address={}", squatter.local_addr().unwrap());
+    let restart = machine.serving("restart", &["--set=web.enabled=true", &taken]).output().unwrap();
+    failed(restart, 1, &["cannot listen", "web.address"]);
+    machine.refused(&["web"], 1, &["not running"]);
+}
+
+#[test]
+fn the_token_is_not_in_the_arguments_of_the_browser() {
+    let (machine, _) = serving();
+    let (opener, noted) = (machine.path("xdg-open"), machine.path("xdg-open.arguments"));
+    // Not written by this process: a child that another test starts meanwhile would keep the file busy.
+    let script = r#"printf '#!/bin/sh\necho "$@" > "$0.arguments"\n' > "$0" && chmod +x "$0""#;
+    assert!(Command::new("sh").args(["-c", script]).arg(opener).status().unwrap().success());
+    let address = succeeded(
+        machine.command(&["web"]).env("PATH", machine.path("")).env("DISPLAY", ":0").output().unwrap(),
+    );
+    let arguments = || fs::read_to_string(&noted).unwrap_or_default();
+    until("the browser has started", || arguments().ends_with('\n'));
+    assert!(!arguments().contains(address.trim().split_once('=').unwrap().1));
+    let file = PathBuf::from(arguments().trim());
+    assert!(fs::read_to_string(&file).unwrap().contains(address.trim()));
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[test]
+fn silent_connections_give_way_to_at_most_32_readers() {
+    let (machine, http) = serving();
+    let (page, cookie) = http.log_in(&login(&machine));
+    let reader = || {
+        let mut stream = http.open(&format!("{page}events"), &cookie);
+        let mut start = [0; 12];
+        (stream.read_exact(&mut start).is_ok() && start.ends_with(b"200")).then_some(stream)
+    };
+    let mut readers = vec![reader().unwrap()];
+    let _silent: Vec<_> = (0..64).map(|_| http.send("")).collect();
+    readers.extend((1..32).map(|_| reader().unwrap()));
+    assert!(reader().is_none());
+    assert!(BufReader::new(readers.remove(0)).lines().any(|line| line.unwrap().contains("id=\"machines\"")));
+    until("the seat is free", || reader().is_some());
+}
+
+#[test]
+fn a_connection_cannot_queue_requests() {
+    let (_machine, http) = serving();
+    let answers = whole(http.send(&"GET /page.css HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(20)));
+    assert!(answers.matches("HTTP/1.1 200").count() <= 1);
+}
+
+#[test]
+fn a_test_on_the_hosts_network_gets_no_secret_of_the_page() {
+    for extent in ["full", "partial"] {
+        let Some(guest) = Guest::of(extent, &format!("network = \"host\"\n{WEB}")) else { continue };
+        login(&guest.peer);
+        let data = guest.peer.path("data").display().to_string();
+        let attacks = format!("cat {data}/metrics.token || ls {data}/logins || mkdir {data}/logins/x");
+        let ran = guest.run(&format!("{attacks} || echo all refused"));
+        assert!(ran.all().contains("all refused"), "{}", ran.all());
+    }
+}
+
+#[test]
+fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
+    let (lan, own, peer) = (Lan::new(), Machine::with_page("alpha"), Machine::with_page("beta"));
+    befriend(&own, &peer);
+    lan.start(&own);
+    lan.start(&peer);
+    let tree = Fixture::with(&[("a", "exit 1"), ("b", "exec sleep 600")]);
+    let root = own.dir.path().join("<i>\x1b[5m");
+    copy(&tree.root(), &root);
+    let mut run = own.run_on(&peer, &root);
+
+    // Each machine has one half from its own daemon, and the other half from its neighbour.
+    for machine in [&own, &peer] {
+        let http = Http::of(machine);
+        let (page, cookie) = http.log_in(&login(machine));
+        for part in [r"&lt;i&gt;\x1b[5m/mjsunit for alpha", "1 running, 1 done", "1 of 2 tests"] {
+            until(part, || http.get(&page, &cookie).contains(part));
+        }
+    }
+    own.refused(&["top"], 1, &["needs a terminal"]);
+    let mut terminal = Terminal::new(100);
+    let mut top = terminal.start(&[], r#"exec "$@""#, &own.command(&["top"]));
+    terminal.until("it shows the run", |terminal| terminal.text().contains(r"<i>\x1b[5m/mjsunit"));
+    terminal.type_keys(b"q");
+    assert_eq!(terminal.wait(&mut top), Some(0));
+    assert!(terminal.is_untouched() && !terminal.text().contains("\x1b[5m"));
+
+    run.kill().unwrap();
+    run.wait().unwrap();
+    let metrics = |machine| Http::of(machine).get("/metrics", &bearer(machine));
+    until("the run is gone", || metrics(&own).contains("\npeerd_runs 0\n"));
+    until("the job is gone", || metrics(&peer).contains("peerd_clients{state=\"served\"} 0\n"));
+    assert!(metrics(&peer).contains("peerd_tests_total{outcome=\"unexpected\"} 1\n"));
+
+    let tree = Fixture::with(&[("a", "")]);
+    let mut here = tree.command(&["--variants=default", "--network", "--network-min-seconds=600"]);
+    assert!(here.env("FLOTILLA_HOME", own.path("")).output().unwrap().status.success());
+    until("own runs count", || metrics(&own).contains("peerd_tests_total{outcome=\"expected\"} 1\n"));
+}

@@ -1,0 +1,97 @@
+//! The page of the cluster, served by real daemons.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
+
+use crate::browser::Browser;
+use crate::machine::{Lan, Machine, befriend};
+use crate::support::Fixture;
+
+/// Logs in through the file that `peerd web` opens. For the cookie, that is another site.
+fn log_in(browser: &mut Browser, machine: &Machine) {
+    machine.done(&["web", "--no-open"]);
+    browser.open_file(&fs::read_dir(machine.path("data/logins")).unwrap().next().unwrap().unwrap().path());
+    shows(browser, "h1", "seen from alpha");
+}
+
+fn shows(browser: &mut Browser, selector: &str, text: &str) {
+    browser.wait_for(&format!("document.querySelector({selector:?}).textContent.includes({text:?})"));
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
+    let Some(mut browser) = Browser::start() else { return };
+    let (lan, own, peer) = (Lan::new(), Machine::with_page("alpha"), Machine::with_page("beta"));
+    lan.start(&own);
+    log_in(&mut browser, &own);
+    shows(&mut browser, "#live", "Live");
+    assert_eq!(browser.eval("location.search + document.cookie"), "");
+    browser.eval("document.querySelector('.graph').focus()");
+
+    lan.start(&peer);
+    shows(&mut browser, "#refused", "not trusted yet");
+    befriend(&own, &peer);
+    shows(&mut browser, "#machines", "beta");
+    shows(&mut browser, "[aria-label='approved by alpha']", "beta");
+    let tree = Fixture::with(&[("a", "exit 1"), ("b", "exec sleep 600")]);
+    let mut run = own.run_on(&peer, &tree.root());
+    shows(&mut browser, "#runs", "1 unexpected 1 of 2 tests");
+    shows(&mut browser, "#machines", "mjsunit for alpha 1 running, 1 done");
+    assert_eq!(browser.eval("document.activeElement.className"), "graph", "updates keep the focus");
+    for (width, scheme) in [(1280, "light"), (1280, "dark"), (400, "light"), (400, "dark")] {
+        browser.viewport(width, 800);
+        browser.dark(scheme == "dark");
+        assert!(!browser.scrolls_sideways(), "at {width} px");
+        browser.screenshot(&format!("cluster-{width}-{scheme}"));
+    }
+
+    browser.eval("document.querySelector('#pause').focus()");
+    browser.press("Enter");
+    shows(&mut browser, "#live", "Paused");
+    run.kill().unwrap();
+    run.wait().unwrap();
+    browser.press("Enter");
+    shows(&mut browser, "#runs", "No machine reports a run");
+
+    assert_eq!(browser.errors(), [""; 0]);
+    let origin = format!("http://{}/", own.ports().unwrap().web.unwrap());
+    let requests = browser.requests();
+    assert!(requests.iter().all(|url| url.starts_with(&origin) || url.starts_with("file:")), "{requests:?}");
+    own.done(&["stop"]);
+    shows(&mut browser, "#live", "Out of date");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_is_readable_without_javascript() {
+    let Some(mut browser) = Browser::start() else { return };
+    let own = Machine::with_page("alpha");
+    own.start(&[]);
+    browser.javascript(false);
+    log_in(&mut browser, &own);
+    shows(&mut browser, "#machines", "0 / 2");
+    assert_eq!(browser.text(".controls").trim(), "Reload");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_cookie_goes_to_no_other_port() {
+    let Some(mut browser) = Browser::start() else { return };
+    let own = Machine::with_page("alpha");
+    own.start(&[]);
+    log_in(&mut browser, &own);
+    let thief = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = thief.local_addr().unwrap();
+    let heard = std::thread::spawn(move || {
+        let head = |stream| {
+            let lines = BufReader::new(stream).lines().map_while(Result::ok);
+            lines.take_while(|line| !line.is_empty()).collect::<String>()
+        };
+        thief.incoming().flatten().map(head).find(|head| !head.is_empty()).unwrap()
+    });
+    browser.eval(&format!("setTimeout(() => location.assign('http://{address}/'))"));
+    let request = heard.join().unwrap();
+    assert!(!request.contains("Cookie") && !request.contains("Referer"), "{request}");
+}
