@@ -206,3 +206,22 @@ fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
     std::fs::remove_file(peer.path("blobs")).unwrap();
     assert!(!shown_after_run(0));
 }
+
+#[test]
+fn peers_leave_the_descriptors_that_local_tests_need() {
+    let ((_peer, own), tree) = (two(), Fixture::with(&[("a", "exit 0")]));
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -n 80 && exec \"$@\"", "sh", RUNNER, "--no-config", "-j1", "--root"]);
+    command.arg(tree.root()).args((1..=30).map(|host| format!("--peer=127.0.0.{host}:1")));
+    command.env_remove("LD_LIBRARY_PATH");
+    let ran = Ran(command
+        .env("FLOTILLA_HOME", own.path(""))
+        .env("XDG_CACHE_HOME", own.path("cache"))
+        .output()
+        .unwrap());
+    assert!(
+        ran.code() == Some(0) && ran.stderr().contains("too low for 30 peers: using 11"),
+        "{}",
+        ran.all()
+    );
+}

@@ -159,9 +159,9 @@ impl CommandError {
 /// Why the daemon does not run, or has ended.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// Peers would run their tests as root.
+    /// The daemon would run as root.
     #[error(
-        "refusing to run as root, which would let every trusted peer run programs as root; use another user or --allow-root"
+        "refusing to run as root, since peerd takes programs from the network and needs no privileges; use another user or --allow-root"
     )]
     Root,
     /// The home cannot be claimed, for example because another daemon runs on it.

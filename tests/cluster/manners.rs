@@ -25,7 +25,7 @@ async fn a_link_out_of_the_tree_or_a_pipe_bars_only_the_tests_that_name_it() {
     let started = there.reports().filter(|report| report.output.is_some());
     assert_eq!(started.map(|report| report.as_expected).collect::<Vec<_>>(), [true; 2], "{notices:?}");
     assert_eq!(
-        notices.iter().filter(|notice| notice.ends_with("or 5 more like it")).count(),
+        notices.iter().filter(|notice| notice.ends_with("for 5 more of the inputs")).count(),
         1,
         "{notices:?}"
     );

@@ -49,6 +49,8 @@ pub const WORK_PORT: u16 = 9992;
 pub const MOST_WANTED: usize = 4096;
 /// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or [`Withdraw`](WorkMessage::Withdraw).
 pub const MOST_LEASES: usize = 256;
+/// The reason in Bye if a peer that drains has sent its last result.
+pub const DRAINED: &str = "it has drained";
 /// The maximum number of entries in one [`News`](WorkMessage::News); it is sent earlier after [`NEWS_WAIT`] or
 /// [`NEWS_BYTES`].
 pub const MOST_NEWS: usize = 64;

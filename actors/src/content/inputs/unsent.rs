@@ -36,7 +36,9 @@ impl UnsentInputs {
         let first = reasons.next()?;
         Some(match reasons.count() {
             0 => format!("{first}; peers get no test that names it"),
-            more => format!("{first}; peers get no test that names it, or {more} more like it"),
+            more => format!(
+                "{first}; peers get no test that names it, and the same holds for {more} more of the inputs"
+            ),
         })
     }
 }

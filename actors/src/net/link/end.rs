@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use flotilla_messages::Fingerprint;
+use flotilla_messages::port::work::DRAINED;
 use flotilla_messages::wire::Versions;
 
 /// A stage of a link's start that has a time limit.
@@ -96,6 +97,7 @@ pub fn words_of_peer(otherwise: &str, reason: &str) -> String {
     match reason.strip_prefix(KEY_NOT_TRUSTED) {
         Some(why) => format!("it no longer trusts this machine{why}"),
         None if reason == SHUTTING_DOWN => "it is shutting down".to_owned(),
+        None if reason == DRAINED => reason.to_owned(),
         None => format!("{otherwise}: {reason}"),
     }
 }
@@ -105,6 +107,11 @@ impl End {
     /// reason.
     pub fn is_no_answer(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::Late(Stage::Handshake))
+    }
+
+    /// Whether the machine answered that nothing listens at the port.
+    pub fn is_port_closed(&self) -> bool {
+        matches!(self, Self::Unreachable(error) if *error == rustix::io::Errno::CONNREFUSED.to_string())
     }
 
     /// Whether one of the two ends announced the end, so that nothing is wrong with the network or with either program.

@@ -205,8 +205,13 @@ impl Core {
             Input::Up => {}
             Input::Said(message) => self.on_message(message, effects),
             Input::Ended(end) => {
-                let firewall = || format!("; a firewall may be blocking TCP port {}", self.port);
-                let hint = if end.is_no_answer() { firewall() } else { String::new() };
+                let hint = if end.is_port_closed() {
+                    format!("; is peerd running there, with Work on TCP port {}?", self.port)
+                } else if end.is_no_answer() {
+                    format!("; a firewall may be blocking TCP port {}", self.port)
+                } else {
+                    String::new()
+                };
                 let death = matches!(end, End::Cut(_)).then_some(Death::Daemon);
                 self.end(death, format!("{end}{hint}"), may_come_back(&end), effects);
             }

@@ -4,7 +4,7 @@ use std::mem;
 use std::time::Instant;
 
 use flotilla_messages::TestCase;
-use flotilla_messages::port::work::{RemoteEnding, RemoteLease, WorkMessage};
+use flotilla_messages::port::work::{DRAINED, RemoteEnding, RemoteLease, WorkMessage};
 
 use super::effect::Effect;
 use super::{Session, SessionState};
@@ -43,7 +43,7 @@ impl Session {
         // A client accepts returned leases only while its credit is 0.
         self.flush(effects);
         if self.out.is_empty() {
-            self.close("it has drained".into(), effects);
+            self.close(DRAINED.into(), effects);
         }
     }
 }

@@ -88,7 +88,7 @@ async fn nobody_there_is_said_so() {
     // The accept loop and its socket are dropped together with the task.
     until("the port is free", || std::net::TcpListener::bind(address).is_ok()).await;
     Link::dial(1, address, None, &a.tls(), Rc::new(a.settings.clone()), a.owner.clone());
-    assert!(matches!(a.end().await, End::Unreachable(_)));
+    assert!(a.end().await.is_port_closed());
 }
 
 #[actix_rt::test]

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use flotilla_messages::port::work::DRAINED;
 use flotilla_messages::{InfraError, Place, Why};
 
 use super::Core;
@@ -100,7 +101,8 @@ impl Core {
                 1 => "; its test will run elsewhere".to_owned(),
                 _ => format!("; its {moved} tests will run elsewhere"),
             };
-            effects.push(Effect::notice(format!("lost {peer}: {reason}{moved}")));
+            let what = if reason == DRAINED { format!("{peer} has left") } else { format!("lost {peer}") };
+            effects.push(Effect::notice(format!("{what}: {reason}{moved}")));
         }
         self.last_lost = Some(reason.to_owned());
     }
