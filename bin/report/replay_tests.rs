@@ -210,7 +210,7 @@ prop_compose! {
             test: CaseId(test),
             case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
             times: Times { queued, transfer },
-            changed: ChangedInputs { files: Vec::from_iter(file), source },
+            changed: ChangedInputs { files: Vec::from_iter(file), failed_with: Vec::from_iter(differs_on.clone()), source },
             earlier: Vec::new(),
             name, id, outcome, as_expected, why, difference, output, place, attempt, differs_on,
         }

@@ -151,6 +151,8 @@ async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() 
         |event: &EventKind| matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }));
     let ran = with_changed_helper(1, ["exit 0", "exit 1"], joined).await;
     assert_eq!((ran.summary().counts.passed(), ran.summary().exit_code()), (1, 0));
+    let note = "failed with a changed test/mjsunit/helper.sh, then ran with the scanned content";
+    assert_eq!(ran.reports().next().unwrap().changed_note().as_deref(), Some(note));
     assert!(ran.events().any(|event| matches!(event, EventKind::Rerun(report) if report.changed.files == ["test/mjsunit/helper.sh"])));
 }
 
@@ -230,17 +232,20 @@ async fn verdicts_of_peers_name_sources_that_were_edited_replaced_or_deleted() {
     assert_eq!((named.count(), ran.reports().count()), (3, 4), "{:?}", ran.notices());
 }
 
+/// Regression: the peer was given up, and a run without local jobs ended without a verdict.
 #[actix_rt::test]
-async fn a_peer_never_gets_other_content_than_was_scanned() {
-    let fixture = Fixture::with(&[("a", "exit 0")]);
-    // Too large to be kept in memory.
-    fixture.file("test/mjsunit/data", vec![1; 100_000]);
-    let ran =
-        changed_after_scan(fixture, |fixture| fixture.file("test/mjsunit/data", vec![2; 100_000])).await;
-    assert_eq!(ran.reports().count(), 0);
-    assert!(
-        ran.notices().iter().any(|notice| notice.contains("data: it has changed")),
-        "{:?}",
-        ran.notices()
-    );
+async fn a_peer_that_cannot_get_the_scanned_content_gets_the_changed_one_and_its_verdicts_say_so() {
+    let rewrite: fn(&Fixture) = |fixture| fixture.file("test/mjsunit/data", "y\n".repeat(50_000));
+    let delete: fn(&Fixture) = |fixture| fs::remove_file(fixture.path("test/mjsunit/data")).unwrap();
+    for change in [rewrite, delete] {
+        let fixture = Fixture::with(&[("other", "exit 0"), ("user", "! grep -q x test/mjsunit/data")]);
+        // Too large to be kept in memory.
+        fixture.file("test/mjsunit/data", "x\n".repeat(50_000));
+        let ran = changed_after_scan(fixture, change).await;
+        assert_eq!(ran.summary().counts.passed(), 2, "{:?}", ran.notices());
+        for report in ran.reports() {
+            let note = (report.name.name == "user").then_some("ran with a changed test/mjsunit/data");
+            assert_eq!(report.changed_note().as_deref(), note);
+        }
+    }
 }

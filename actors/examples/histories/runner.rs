@@ -268,6 +268,7 @@ impl Runner {
                 Pause { peer, pause } => {
                     room.wake(Some(room.now + pause), Step::Peers(peers::Input::PauseOver(peer)));
                 }
+                Rescan(peer) => room.post(Step::Peers(peers::Input::PauseOver(peer))),
                 Distrust { peer, key, reason } => {
                     if let Some((executor, _)) = self.proxies.iter().rfind(|(_, proxy)| proxy.peer == peer) {
                         room.post(Step::Distrust(*executor, key, reason));

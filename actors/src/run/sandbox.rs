@@ -176,7 +176,11 @@ impl Handler<Order> for SandboxPool {
             Order::Assign(leases) => {
                 self.making.extend(leases.iter().map(|lease| lease.id));
                 self.sandbox.leases.open.borrow_mut().extend(leases.iter().map(|lease| (lease.id, *lease)));
-                self.maker.do_send(Make { leases, to: context.address().recipient() });
+                self.maker.do_send(Make {
+                    leases,
+                    sent: Default::default(),
+                    to: context.address().recipient(),
+                });
             }
             Order::Withdraw(leases) => {
                 let (here, there): (Vec<_>, _) =

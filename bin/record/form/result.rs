@@ -51,6 +51,8 @@ forms! {
         changed_files: Vec<String>,
         /// Its source, if a peer ran the content from before a change.
         changed_source: Option<String>,
+        /// The changed files with which it had failed, if this result replaces that failure.
+        failed_with_changed_files: Vec<String>,
         /// Its labels, in a checkout of test262.
         labels: Option<LabelsForm>,
         /// The earlier attempts that count. If there are any and this one is as expected, the test is flaky.
@@ -137,7 +139,7 @@ impl From<TestReport> for ResultForm {
             earlier,
         } = report;
         let Times { queued, transfer } = times;
-        let ChangedInputs { files: changed_files, source: changed_source } = changed;
+        let ChangedInputs { files: changed_files, source: changed_source, failed_with } = changed;
         Self {
             key: test.into(),
             test: name.into(),
@@ -155,6 +157,7 @@ impl From<TestReport> for ResultForm {
             differs_on,
             changed_files,
             changed_source,
+            failed_with_changed_files: failed_with,
             labels: None,
             earlier: each(earlier),
         }
@@ -179,7 +182,11 @@ impl From<ResultForm> for TestReport {
             attempt: form.attempt,
             times: Times { queued, transfer },
             differs_on: form.differs_on,
-            changed: ChangedInputs { files: form.changed_files, source: form.changed_source },
+            changed: ChangedInputs {
+                files: form.changed_files,
+                source: form.changed_source,
+                failed_with: form.failed_with_changed_files,
+            },
             earlier: each(form.earlier),
         }
     }

@@ -14,4 +14,4 @@ mod engines;
 mod scanned;
 mod watch;
 
-pub use watch::{InputWatch, WatchOptions};
+pub use watch::{InputWatch, SentChanges, WatchOptions};

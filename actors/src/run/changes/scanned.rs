@@ -38,6 +38,14 @@ impl WatchedInputs {
         self.files.iter().skip(turn % parts * size).take(size).map(|(file, _)| file)
     }
 
+    /// Returns the paths of the files that a later scan lacks, or has with other content.
+    pub(super) fn other_than(&self, later: &[ScannedFile]) -> Vec<PathBuf> {
+        let later: HashMap<&Path, _> = later.iter().map(|file| (&*file.path, file.digest)).collect();
+        let files = self.files.iter().map(|(file, _)| file);
+        let other = files.filter(|file| later.get(file.path()).copied() != file.original());
+        other.map(|file| file.path().to_owned()).collect()
+    }
+
     /// Returns the file at this place, if it was scanned.
     pub(super) fn get(&self, place: &Path) -> Option<&WatchedFile> {
         Some(&self.files[self.number(place)?].0)

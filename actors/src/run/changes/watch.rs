@@ -1,6 +1,6 @@
 //! Names changed files, marks the results that rest on them, and ends the run if an engine changes.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -44,6 +44,10 @@ pub struct WatchOptions {
     pub allow: bool,
 }
 
+/// The paths of the watched files that a scan found changed or gone. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct SentChanges(Arc<HashSet<PathBuf>>);
+
 /// Watches the files of one run. Its methods wait for the disk.
 pub struct InputWatch {
     root: PathBuf,
@@ -52,8 +56,6 @@ pub struct InputWatch {
     cases: Arc<dyn Cases>,
     engines: WatchedEngines,
     inputs: OnceLock<WatchedInputs>,
-    /// The files of engines that changed before the scan, so that peers have the new ones.
-    sent_changed: OnceLock<Vec<PathBuf>>,
     /// The number of inputs that have changed.
     changes: AtomicUsize,
     aggregator: Recipient<AggregatorMsg>,
@@ -72,19 +74,9 @@ impl InputWatch {
         scheduler: Recipient<Stop>,
     ) -> io::Result<Arc<Self>> {
         let engines = WatchedEngines::from_now(engines, &builtin);
-        let (inputs, sent_changed, changes) = Default::default();
-        let watch = Arc::new(Self {
-            root,
-            builtin,
-            allow,
-            cases,
-            engines,
-            inputs,
-            sent_changed,
-            changes,
-            aggregator,
-            scheduler,
-        });
+        let (inputs, changes) = Default::default();
+        let watch =
+            Arc::new(Self { root, builtin, allow, cases, engines, inputs, changes, aggregator, scheduler });
         let weak = Arc::downgrade(&watch);
         std::thread::Builder::new().name("watch".into()).spawn(move || {
             if let Some(watch) = weak.upgrade() {
@@ -99,23 +91,26 @@ impl InputWatch {
         Ok(watch)
     }
 
-    /// Watches the files of the scan from now on.
-    pub(in crate::run) fn scanned(&self, mut files: Vec<ScannedFile>) {
+    /// Watches the files of the first scan from now on, and compares those of later scans with them.
+    pub(in crate::run) fn scanned(&self, mut files: Vec<ScannedFile>) -> SentChanges {
         let mut engines = HashMap::new();
         for file in self.engines.files(None) {
             engines.insert(file.path().to_owned(), file);
             engines.extend(file.path().canonicalize().map(|real| (real, file)));
         }
-        let mut sent_changed = Vec::new();
+        let mut changed = HashSet::new();
         files.retain(|scanned| {
             let Some(file) = engines.get(&scanned.path) else { return true };
             if self.engine_has_changed(file, NOW) && file.original() != Some(scanned.digest) {
-                sent_changed.push(file.path().to_owned());
+                changed.insert(file.path().to_owned());
             }
             false
         });
-        self.sent_changed.get_or_init(|| sent_changed);
+        if let Some(inputs) = self.inputs.get() {
+            changed.extend(inputs.other_than(&files));
+        }
         self.inputs.get_or_init(|| WatchedInputs::new(&self.root, files));
+        SentChanges(Arc::new(changed))
     }
 
     /// Marks the result of a test that has just ended on this machine. If its engine has changed and that ends the run,
@@ -148,23 +143,29 @@ impl InputWatch {
         }
         let mut files: Vec<_> = changed.into_iter().map(|file| self.name(file)).collect();
         files.sort();
-        result.set_changed(ChangedInputs { files, source: None });
+        result.set_changed(ChangedInputs { files, ..ChangedInputs::default() });
     }
 
     /// Returns the changed files that a peer's result will rest on. `case` has just been made, unless that failed.
-    pub(in crate::run) fn on_peer(&self, test: CaseId, case: Option<&TestCase>) -> ChangedInputs {
-        let source = self.cases.source_file(test).and_then(|path| self.inputs.get()?.get(&path));
+    pub(in crate::run) fn on_peer(
+        &self,
+        test: CaseId,
+        case: Option<&TestCase>,
+        SentChanges(sent): &SentChanges,
+    ) -> ChangedInputs {
+        let place = self.cases.source_file(test);
+        let source = place.as_ref().and_then(|place| self.inputs.get()?.get(place));
         let source = source.filter(|file| self.input_has_changed(file, NOW)).map(|file| self.name(file));
-        if case.is_none() {
-            return ChangedInputs { files: source.into_iter().collect(), source: None };
-        }
-        let was_sent = |file: &&WatchedFile| {
-            self.sent_changed.get().into_iter().flatten().any(|path| path == file.path())
+        let Some(case) = case else {
+            return ChangedInputs { files: source.into_iter().collect(), ..ChangedInputs::default() };
         };
-        ChangedInputs {
-            files: self.engine_of(case).filter(was_sent).map(|file| self.name(file)).collect(),
-            source,
-        }
+        let named = named_files(case).map(Path::new).chain(place.as_deref());
+        let used = self.inputs.get().filter(|_| !sent.is_empty()).map(|inputs| inputs.used(named));
+        let used = self.engine_of(Some(case)).chain(used.into_iter().flatten());
+        let mut files: Vec<_> =
+            used.filter(|file| sent.contains(file.path())).map(|file| self.name(file)).collect();
+        files.sort();
+        ChangedInputs { files, source, ..ChangedInputs::default() }
     }
 
     /// Finds the changes that no test on this machine comes across.

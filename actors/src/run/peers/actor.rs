@@ -1,5 +1,7 @@
 //! The actor that starts and ends the proxies of peers.
 
+mod rescan;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,13 +18,13 @@ use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint, PeerNews, PeerPart};
 
 use super::core::{Core, Effect, Input};
-use crate::content::inputs::{ScanError, StatCache, Tree, scan};
+use crate::content::inputs::{StatCache, Tree, scan};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::kit::reactor_now;
 use crate::kit::shell::run_later;
 use crate::net::link::{self, Open};
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
-use crate::run::changes::InputWatch;
+use crate::run::changes::{InputWatch, SentChanges};
 use crate::run::daemon_client::PeerChange;
 use crate::run::options::{PeersOptions, RunOptions};
 use crate::run::proxy::{
@@ -56,6 +58,7 @@ pub(in crate::run) struct Peers {
     scanned: bool,
     /// The terms of the job for all peers, once the inputs are known.
     job: Option<Rc<JobTerms>>,
+    rescans: rescan::Rescans,
     core: Core,
     /// The latest proxy of each peer, by the peer's number, while the peer has one.
     proxies: BTreeMap<usize, Addr<PeerProxy>>,
@@ -77,7 +80,12 @@ struct PauseOver(usize);
 /// The scan for inputs has ended.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Scanned(Result<Tree, ScanError>);
+struct Scanned(Result<ScannedInputs, String>);
+
+struct ScannedInputs {
+    tree: Tree,
+    changed: SentChanges,
+}
 
 /// The run is over: say Bye to all peers. Answered when they have received it, or after a time limit.
 #[derive(Clone, Copy, Debug, Message)]
@@ -125,6 +133,7 @@ impl Peers {
             idle_local_executor,
             scanned: false,
             job: None,
+            rescans: rescan::Rescans::default(),
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,
@@ -140,6 +149,13 @@ impl Peers {
             daemon.watch(context.address().recipient());
         }
         if !self.options.peers.is_empty() {
+            self.scan_once(context);
+        }
+    }
+
+    fn scan_once(&mut self, context: &mut Context<Self>) {
+        if !self.over && !std::mem::replace(&mut self.scanned, true) {
+            self.all_idle("the inputs for peers were still being read");
             self.scan(context);
         }
     }
@@ -156,43 +172,41 @@ impl Peers {
     }
 
     /// Finds the inputs, on a thread that the run's end does not wait for.
-    fn scan(&mut self, context: &mut Context<Self>) {
-        if self.over || std::mem::replace(&mut self.scanned, true) {
-            return;
-        }
-        self.all_idle("the inputs for peers were still being read");
-        let (selection, cache, own) =
+    fn scan(&self, context: &mut Context<Self>) {
+        let (mut selection, cache, own) =
             (self.options.inputs.clone(), self.options.cache.clone(), context.address());
-        let watch = Arc::clone(&self.watch);
+        let (watch, again) = (Arc::clone(&self.watch), self.job.is_some());
         let life = move || {
-            let mut cache = StatCache::load(cache);
-            let mut tree = scan(&selection, &mut cache);
-            if let Ok(tree) = &mut tree {
-                watch.scanned(std::mem::take(&mut tree.scanned));
+            if again {
+                selection.chosen.retain(|place| selection.root.join(place).symlink_metadata().is_ok());
             }
-            own.do_send(Scanned(tree));
+            let mut cache = StatCache::load(cache);
+            let scanned = scan(&selection, &mut cache).map(|mut tree| {
+                let changed = watch.scanned(std::mem::take(&mut tree.scanned));
+                ScannedInputs { tree, changed }
+            });
+            own.do_send(Scanned(scanned.map_err(|error| error.to_string())));
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
             }
         };
         if let Err(error) = std::thread::Builder::new().name("inputs".into()).spawn(life) {
-            let why = format!("cannot start a thread for the inputs: {error}");
-            self.handle(Input::Unusable(why), context);
+            context.notify(Scanned(Err(format!("cannot start a thread for the inputs: {error}"))));
         }
     }
 
     /// Asks the scheduler for the number of tests, which each peer writes to its log, and then brings the peers in.
-    fn count(&self, tree: Tree, context: &mut Context<Self>) {
+    fn count(&self, inputs: ScannedInputs, context: &mut Context<Self>) {
         let asked = self.scheduler.send(HowMany).into_actor(self);
         context.spawn(asked.map(|tests, this, context| {
             this.packet.tests = tests.unwrap_or_default();
             if !this.over {
-                this.bring_in(tree, context);
+                this.bring_in(inputs, context);
             }
         }));
     }
 
-    fn bring_in(&mut self, tree: Tree, context: &mut Context<Self>) {
+    fn bring_in(&mut self, ScannedInputs { tree, changed }: ScannedInputs, context: &mut Context<Self>) {
         let counts = tree.counts;
         log::info!("inputs: {} files, {} bytes, {} files read", counts.files, counts.bytes, counts.read);
         if let Some(notice) = tree.unsent.notice() {
@@ -211,6 +225,7 @@ impl Peers {
             trusted: self.options.trusted.iter().copied().collect::<TrustedKeys>(),
             packet: WorkPacket { root: tree.root, ..self.packet.clone() },
             tree: Arc::new(tree),
+            changed,
             max_heavy: self.max_heavy,
             keep_output: self.keep_output,
             limits: self.limits,
@@ -270,6 +285,7 @@ impl Peers {
             Effect::Pause { peer, pause } => {
                 context.notify_later(PauseOver(peer), pause);
             }
+            Effect::Rescan(peer) => self.rescan(peer, context),
             Effect::Distrust { peer, key, reason } => {
                 if let Some(proxy) = self.proxies.get(&peer) {
                     proxy.do_send(Distrust { key, reason });
@@ -295,7 +311,7 @@ impl Peers {
     }
 
     fn dial(&mut self, number: usize, target: Target) {
-        let Some(job) = &self.job else { return };
+        let Some(job) = self.rescans.offered.get(&number).or(self.job.as_ref()) else { return };
         self.last_executor += 1;
         let executor = ExecutorId(self.last_executor);
         self.proxies.insert(number, PeerProxy::new(executor, target, Rc::clone(job)).start());
@@ -334,8 +350,9 @@ impl Handler<Scanned> for Peers {
     fn handle(&mut self, Scanned(scanned): Scanned, context: &mut Self::Context) {
         match scanned {
             _ if self.over => {}
-            Ok(tree) => self.count(tree, context),
-            Err(error) => self.handle(Input::Unusable(error.to_string()), context),
+            _ if self.job.is_some() => self.rescanned(scanned, context),
+            Ok(inputs) => self.count(inputs, context),
+            Err(why) => self.handle(Input::Unusable(why), context),
         }
     }
 }
@@ -350,6 +367,7 @@ impl Handler<ProxyEvent> for Peers {
         | ProxyEvent::Worked { executor }
         | ProxyEvent::Unneeded { executor }
         | ProxyEvent::JobDied { executor }
+        | ProxyEvent::Outdated { executor }
         | ProxyEvent::Waits { executor, .. }
         | ProxyEvent::Service { executor, .. }
         | ProxyEvent::Over { executor, .. }
@@ -379,6 +397,7 @@ impl Handler<ProxyEvent> for Peers {
                 self.aggregator.do_send(AggregatorMsg::notice(format!("{name} {text}")));
             }
             ProxyEvent::JobDied { .. } => self.handle(Input::JobDied(peer), context),
+            ProxyEvent::Outdated { .. } => self.handle(Input::Outdated(peer), context),
             ProxyEvent::Unneeded { .. } => self.handle(Input::Unneeded(peer), context),
             ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
@@ -430,7 +449,7 @@ impl Handler<PeerChange> for Peers {
                     None if self.options.others_join => self.options.peers.push(target),
                     None => return,
                 }
-                self.scan(context);
+                self.scan_once(context);
             }
         }
     }

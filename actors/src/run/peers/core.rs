@@ -37,6 +37,8 @@ pub(super) const MOST_DIALS_ALONE: u32 = 4;
 pub(super) const MOST_FRUITLESS_JOINS: u32 = 16;
 /// A job that dies may have shown which test kills it. So this many in a row count as results, and make no pause longer.
 pub(super) const MOST_DEAD_JOBS: u32 = 200;
+/// A peer is given up if inputs change under more of its transfers in a row than this.
+pub(super) const MOST_RESCANS: u32 = 3;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
@@ -65,6 +67,8 @@ pub enum Input {
     Unneeded(usize),
     /// The job on this peer has died.
     JobDied(usize),
+    /// This peer lacks a file that has changed since the scan. [`Input::Over`] follows.
+    Outdated(usize),
     /// This peer has sent news of itself, such as that it drains.
     Answers(usize),
     /// The peer works for other clients first.
@@ -117,6 +121,8 @@ pub enum Effect {
         /// The length of the pause.
         pause: Duration,
     },
+    /// Scan the inputs again for this peer, and then send [`Input::PauseOver`].
+    Rescan(usize),
     /// End the peer's proxy if its peer has this key.
     Distrust {
         /// The peer's number.
@@ -185,6 +191,10 @@ struct RunPeer {
     fruitless_joins: u32,
     /// How many of its jobs have died since then.
     dead_jobs: u32,
+    /// Whether its proxy is ending for a file that has changed.
+    outdated: bool,
+    /// How often that has happened since it last joined.
+    rescans: u32,
 }
 
 /// How a proxy ended.
@@ -283,6 +293,11 @@ impl Core {
                     (peer.fruitless_joins, peer.dials, peer.dead_jobs) = (0, 0, peer.dead_jobs + 1);
                 }
             }
+            Input::Outdated(peer) => {
+                if let Some(peer) = self.peers.get_mut(peer) {
+                    peer.outdated = true;
+                }
+            }
             Input::Answers(peer) => drop(self.answering.insert(peer)),
             // Tells the user why most tests run on this machine.
             Input::Waits { peer, ahead } => {
@@ -309,7 +324,7 @@ impl Core {
                     if is_loss && self.has_nobody() && !self.none_left {
                         let seconds = self.wait.as_secs();
                         effects.push(Effect::Notice(format!(
-                            "no peer is left: waiting up to {seconds} s (--infra-wait)"
+                            "no peer is left: waiting up to {seconds} s for one to answer (--infra-wait)"
                         )));
                     }
                 }
@@ -360,6 +375,8 @@ impl Core {
             dials: 0,
             fruitless_joins: 0,
             dead_jobs: 0,
+            outdated: false,
+            rescans: 0,
         });
     }
 
@@ -396,6 +413,7 @@ impl Core {
         let again = if peer.known { " again" } else { "" };
         (peer.state, peer.known, peer.given_up_for) = (PeerState::Here(now), true, None);
         peer.fruitless_joins += 1;
+        peer.rescans = 0;
         // Dials that failed while it was away do not make the next pause longer.
         peer.dials = peer.dials.min(peer.fruitless_joins);
         (self.here, self.deserted) = (self.here + 1, None);
@@ -437,7 +455,13 @@ impl Core {
         let Some(peer) = self.peers.get_mut(number) else { return };
         let (name, key) = (peer.target.name.clone(), peer.target.key);
         // The proxy may have ended before it learnt of that.
-        let again = again && !key.is_some_and(|key| self.distrusted.contains(&key));
+        let trusted = !key.is_some_and(|key| self.distrusted.contains(&key));
+        if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MOST_RESCANS {
+            (peer.state, peer.rescans) = (PeerState::Pausing, peer.rescans + 1);
+            effects.push(Effect::Notice(format!("{name} gets the inputs as they are now: {reason}")));
+            return effects.push(Effect::Rescan(number));
+        }
+        let again = again && trusted;
         if let (true, Some(key)) = (again, key) {
             effects.push(Effect::Unresponsive { key, reason: reason.clone() });
         }

@@ -87,6 +87,18 @@ fn a_peer_that_never_answered_is_given_up_immediately() {
     }
 }
 
+#[test]
+fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
+    let mut world = World::new(true, Some(KEY));
+    for _ in 0..MOST_RESCANS {
+        world.handle(Input::Outdated(0));
+        assert!(world.over(Some(KEY), false, false).contains(&Effect::Rescan(0)));
+        assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
+    }
+    world.handle(Input::Outdated(0));
+    assert!(matches!(world.over(Some(KEY), false, false).last(), Some(Effect::NoneLeft { .. })));
+}
+
 /// Returns a world with a hundred peers, of which the fifth has [`KEY`].
 fn crowd() -> World {
     let mut world = World { core: Core::new(true, WAIT), now: Instant::now() };
@@ -197,7 +209,7 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
     world.join();
     let left = world.now;
     let mut effects = world.over(Some(KEY), true, true);
-    assert_eq!(notices(&effects), ["no peer is left: waiting up to 100 s (--infra-wait)"]);
+    assert_eq!(notices(&effects), ["no peer is left: waiting up to 100 s for one to answer (--infra-wait)"]);
     while let [pause] = pauses(&effects)[..] {
         assert_eq!(pause == 500, world.now - left < Duration::from_secs(60));
         world.now += Duration::from_millis(pause);
@@ -381,6 +393,7 @@ impl Model {
                     };
                     assert!(!(self.alone && nobody) || patient);
                 }
+                Effect::Rescan(_) => unreachable!("no input changes"),
                 Effect::Distrust { peer, .. } => {
                     assert!(matches!(self.peers[&peer], Is::Dialled | Is::Here));
                 }

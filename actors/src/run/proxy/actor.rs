@@ -33,6 +33,7 @@ use crate::kit::shell::{CoreActor, run_later};
 use crate::net::link::{
     self, Admission, Close, Link, LinkEvent, LinkNews, SendMessage, Tls, TlsError, WaitForCapacity,
 };
+use crate::run::changes::SentChanges;
 use crate::run::scheduler::Join;
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
@@ -50,6 +51,8 @@ pub struct JobTerms {
     pub trusted: TrustedKeys,
     /// The tree of inputs.
     pub tree: Arc<Tree>,
+    /// The files in which it differs from what the run began with.
+    pub changed: SentChanges,
     /// The work packet. Recipient, exporter and time are filled in for each peer.
     pub packet: WorkPacket,
     /// Number of HEAVY tests that run at a time on one peer.
@@ -139,6 +142,11 @@ pub enum ProxyEvent {
     },
     /// The peer's job host has died. `Over` follows.
     JobDied {
+        /// The executor number of the proxy.
+        executor: ExecutorId,
+    },
+    /// The peer lacks a file that has changed since the scan. `Over` follows.
+    Outdated {
         /// The executor number of the proxy.
         executor: ExecutorId,
     },
@@ -303,8 +311,8 @@ impl PeerProxy {
         let proxy = context.address();
         let sending = async move {
             while let Some(pack) = packs.recv().await {
-                let pack = pack.map_err(|error| error.to_string())?;
-                let gone = |_| "its link was closed".to_owned();
+                let pack = pack.map_err(Some)?;
+                let gone = |_| None;
                 link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await.map_err(gone)?;
                 // Answered once the pack was handed to the link, so that packs do not pile up on the way.
                 proxy.send(Packed(pack)).await.map_err(gone)?;
@@ -313,7 +321,13 @@ impl PeerProxy {
         };
         context.spawn(sending.into_actor(self).map(|sent, this, context| match sent {
             Ok(()) => this.transfer(transfer::Input::BatchSent, context),
-            Err(reason) => this.input(Input::Trouble(reason), context),
+            Err(None) => this.input(Input::Trouble("its link was closed".into()), context),
+            Err(Some(error)) => {
+                if matches!(error, SendError::Changed(_) | SendError::Io { .. }) && !this.core.is_over() {
+                    this.job.owner.do_send(ProxyEvent::Outdated { executor: this.executor });
+                }
+                this.input(Input::Trouble(error.to_string()), context);
+            }
         }));
     }
 }
@@ -367,7 +381,8 @@ impl CoreActor for PeerProxy {
                 self.exchange_large(&large, context);
             }
             Effect::Make(leases) => {
-                self.job.cases.do_send(Make { leases, to: context.address().recipient() });
+                let sent = self.job.changed.clone();
+                self.job.cases.do_send(Make { leases, sent, to: context.address().recipient() });
             }
             Effect::Send(mut message) => {
                 // The case that is kept and reported has the paths of this machine; only the sent copy is relocated.

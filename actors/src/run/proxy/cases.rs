@@ -11,7 +11,7 @@ use super::core::Made;
 use super::wire_case::size;
 use crate::execution::executor::{Failed, Lease, LeaseId};
 use crate::execution::pool::panic_text;
-use crate::run::changes::InputWatch;
+use crate::run::changes::{InputWatch, SentChanges};
 
 /// Maximum number of cases sent together, so that the first ones do not wait for the last.
 const MAX_BATCH_CASES: usize = 32;
@@ -29,6 +29,7 @@ pub struct CaseMaker {
 #[rtype(result = "()")]
 pub(crate) struct Make {
     pub leases: Vec<Lease>,
+    pub sent: SentChanges,
     pub to: Recipient<MadeCases>,
 }
 
@@ -69,13 +70,14 @@ impl Actor for CaseMaker {
 impl Handler<Make> for CaseMaker {
     type Result = ();
 
-    fn handle(&mut self, Make { leases, to }: Make, _: &mut Self::Context) {
+    fn handle(&mut self, Make { leases, sent, to }: Make, _: &mut Self::Context) {
         let (mut made, mut changed) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         for lease in leases {
             let case = self.make(lease);
             bytes += case.as_ref().map_or(0, |case| size(case));
-            let files = self.watch.as_ref().map(|watch| watch.on_peer(lease.test, case.as_deref().ok()));
+            let files =
+                self.watch.as_ref().map(|watch| watch.on_peer(lease.test, case.as_deref().ok(), &sent));
             changed.extend(files.filter(|files| !files.is_empty()).map(|files| (lease.id, files)));
             made.push((lease.id, case));
             if made.len() >= MAX_BATCH_CASES || bytes >= MAX_BATCH_BYTES {

@@ -31,6 +31,16 @@ impl Core {
         attempt.ran_with_changes() && self.reruns.last_attempt(index).is_some_and(is_other)
     }
 
+    /// Drops the failure with changed inputs. The verdict still names it, since the test may have changed them itself.
+    pub(super) fn replace_failure(&mut self, index: Index, attempt: &mut Attempt) {
+        let failure = self.reruns.take(index).and_then(|mut failing| failing.attempts.pop());
+        let mut changed = attempt.ending.changed().cloned().unwrap_or_default();
+        if let Some(before) = failure.as_ref().and_then(|failure| failure.ending.changed()) {
+            changed.failed_with.clone_from(&before.files);
+        }
+        attempt.ending.set_changed(changed);
+    }
+
     /// Lets the failures count that no peer is left to repeat.
     pub(super) fn give_up_scanned(&mut self, effects: &mut Vec<Effect>) {
         let hopeless: Vec<Index> =

@@ -9,7 +9,7 @@ fn ended_with_changes(lease: u64, outcome: Outcome) -> Input {
     if let Input::Executor(ExecutorEvent { kind: ExecutorEventKind::Finished { ending, .. }, .. }) =
         &mut input
     {
-        ending.set_changed(ChangedInputs { files: vec!["t/a.js".into()], source: None });
+        ending.set_changed(ChangedInputs { files: vec!["t/a.js".into()], ..ChangedInputs::default() });
     }
     input
 }

@@ -28,7 +28,7 @@ impl Core {
     pub(super) fn count_attempt(
         &mut self,
         index: Index,
-        attempt: Attempt,
+        mut attempt: Attempt,
         differs_on: Option<String>,
         effects: &mut Vec<Effect>,
     ) {
@@ -37,8 +37,7 @@ impl Core {
             return self.end_reruns_of(index, effects);
         }
         if self.reruns.wants_scanned(index) {
-            // The failure with changed inputs does not count.
-            self.reruns.take(index);
+            self.replace_failure(index, &mut attempt);
         }
         let needs_scanned = self.needs_scanned(index, &attempt);
         if needs_scanned || (!attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects)) {
