@@ -29,10 +29,10 @@ options! {
     }
 }
 
-/// Returns the version with the commit (of release builds from a checkout) and the protocol that peers must share:
-/// `0.1.0 (38a59bf12, protocol 2)`.
+/// Returns the version with the commit (of release builds from a checkout) and the supported protocol versions:
+/// `0.1.0 (38a59bf12, protocol 4 to 5)`.
 pub fn version() -> String {
-    let protocol = SUPPORTED_VERSIONS.newest;
+    let protocol = SUPPORTED_VERSIONS;
     match option_env!("FLOTILLA_COMMIT") {
         Some(commit) => format!("{} ({commit}, protocol {protocol})", env!("CARGO_PKG_VERSION")),
         None => format!("{} (protocol {protocol})", env!("CARGO_PKG_VERSION")),

@@ -70,7 +70,7 @@ pub enum Command {
     Status(StatusArgs),
     /// Watch the cluster in this terminal: machines, runs, trust.
     Top,
-    /// Watch the cluster in a browser: print and open an address that works once. Needs web.enabled.
+    /// Watch the cluster in a browser: print and open a one-time login URL. Needs web.enabled.
     Web(WebArgs),
     /// Check the stored inputs of peers, and discard damaged files; the exit code is 1 if there are any. Works with or
     /// without the daemon.
@@ -231,11 +231,11 @@ options! {
     /// `peerd web`.
     #[derive(Debug, Args)]
     pub struct WebArgs {
-        /// Only print the address.
+        /// Print the URL without opening it.
         [harmless] #[arg(long)]
         pub no_open: bool,
 
-        /// Print the address with this port, for `ssh -L PORT:127.0.0.1:9995`. Implies --no-open.
+        /// Print the URL with this port, for `ssh -L PORT:127.0.0.1:9995`. Implies --no-open.
         [network] #[arg(long, value_name = "PORT")]
         pub port: Option<NonZeroU16>,
     }

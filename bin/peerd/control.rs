@@ -1,19 +1,21 @@
 //! `start`, `stop`, `restart` and `drain`: controls the daemon from another process.
 
+use std::io::ErrorKind;
+use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use flotilla_actors::run::daemon_client::Client;
-use flotilla_actors::trust::identity::{Home, Identity};
+use flotilla_actors::trust::identity::{Home, Identity, Ports};
 use flotilla_messages::port::local::{Answer, Question};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::config;
-use crate::peerd::error::{CommandError, END_TIMEOUT, StopError};
+use crate::peerd::error::{CommandError, END_TIMEOUT, ServeError, StopError};
 use crate::peerd::launch::{self, Launched};
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::out::print;
-use crate::peerd::user;
+use crate::peerd::{user, web};
 
 /// How long the Local port may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,13 +39,40 @@ pub fn stop(home: &Home, now: bool) -> Result<(), CommandError> {
 pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandError> {
     user::check(args.allow_root)?;
     // With a bad configuration, the old daemon keeps running. Warnings are left to the new one.
-    config::load(home, std::env::vars_os(), &args.set)?;
+    let settings = config::load(home, std::env::vars_os(), &args.set)?.settings;
+    if let (Ok(Some(_)), Ok(Some(held))) = (home.daemon(), home.ports()) {
+        check_start(home, &settings, held).map_err(|error| CommandError::NotRestarted(error.into()))?;
+    }
     match end(home, now) {
         Ok(pid) => print(&format!("peerd has stopped (pid {pid})\n"))?,
         Err(StopError::NotRunning) => {}
         Err(error) => return Err(error.into()),
     }
     start(home, args)
+}
+
+/// Checks that a new daemon would get its token and its TCP ports, once the old one has released `held`.
+fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<(), CommandError> {
+    let held = [held.local, Some(held.work), Some(held.status), held.web];
+    for (section, address) in [
+        ("local", settings.local.address),
+        ("work", Some(settings.work.address)),
+        ("status", Some(settings.status.address)),
+        ("web", settings.web.enabled.then_some(settings.web.address)),
+    ] {
+        if let Some(address) = address
+            && held.iter().flatten().all(|held| held.port() != address.port())
+            && let Err(source) = TcpListener::bind(address)
+            // Without IPv6, `[::]` fails in other ways, and the daemon falls back to IPv4.
+            && (!address.ip().is_unspecified() || matches!(source.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
+        {
+            return Err(ServeError::Listen { section, address, source }.into());
+        }
+    }
+    if settings.web.enabled {
+        web::metrics_token(home, &settings.web.metrics_token)?;
+    }
+    Ok(())
 }
 
 /// Begins or ends draining.

@@ -64,7 +64,7 @@ pub enum CommandError {
     #[error("top needs a terminal; in scripts, use `peerd status --json`")]
     NoScreen,
     /// The daemon, whose settings are in this file, serves no page.
-    #[error("the page is off: set `enabled = true` under [web] in {}, then run `peerd restart`", .0.display())]
+    #[error("the cluster page is off: set `enabled = true` under [web] in {}, then run `peerd restart`", .0.display())]
     NoPage(PathBuf),
     /// The machine to pair with cannot be found.
     #[error("{0}")]
@@ -105,6 +105,9 @@ pub enum CommandError {
     /// The daemon cannot be started in the background.
     #[error(transparent)]
     Launch(#[from] LaunchError),
+    /// A new daemon would not start, so the old one was not stopped.
+    #[error("{0} (the running daemon was not stopped)")]
+    NotRestarted(Box<Self>),
     /// The daemon cannot be stopped.
     #[error(transparent)]
     Stop(#[from] StopError),
@@ -170,9 +173,11 @@ pub enum ServeError {
     /// The daemon cannot start to serve.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The page's port cannot be opened.
-    #[error("cannot listen on {address} (web.address): {source}")]
-    Web {
+    /// A port cannot be opened.
+    #[error("cannot listen on {address}: {source}; set {section}.address to another address or port")]
+    Listen {
+        /// The port's section in the configuration.
+        section: &'static str,
         /// The port's address.
         address: SocketAddr,
         /// The system's error.
@@ -180,11 +185,18 @@ pub enum ServeError {
     },
     /// This file has no usable token for `/metrics`.
     #[error(
-        "cannot use {}: a token is one word of at least {FEWEST_TOKEN_CHARS} ASCII characters; \
+        "cannot use {}: the token must be one word of at least {FEWEST_TOKEN_CHARS} ASCII characters; \
          remove the file to get a new one",
         .0.display()
     )]
     Token(PathBuf),
+    /// The token of `/metrics` is in the installed system.
+    #[error(
+        "cannot use {}: tests from other machines can read system directories; \
+         set web.metrics-token to a file in peerd's home",
+        .0.display()
+    )]
+    TokenExposed(PathBuf),
     /// A part of the daemon has ended. The rest then ends too.
     #[error("shutting down, because the {0} has failed")]
     Died(&'static str),

@@ -132,13 +132,13 @@ pub fn known() -> Vec<PeerView> {
 #[test]
 fn status_for_people() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
-    assert_snapshot!(status::text(&overview(), &known(), now, false));
+    assert_snapshot!(status::text(&overview(), None, &known(), now, false));
 }
 
 #[test]
 fn status_with_all_details() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
-    assert_snapshot!(status::text(&overview(), &known(), now, true));
+    assert_snapshot!(status::text(&overview(), "127.0.0.1:9995".parse().ok(), &known(), now, true));
 }
 
 #[test]
@@ -156,12 +156,12 @@ fn status_of_a_daemon_without_peers() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
     let quiet =
         Overview { discovery: None, statement: None, warnings: Vec::new(), ports: Vec::new(), ..overview() };
-    assert_snapshot!(status::text(&quiet, &[], now, false));
+    assert_snapshot!(status::text(&quiet, None, &[], now, false));
 }
 
 #[test]
 fn status_for_programs() {
-    assert_snapshot!(status::json(&overview(), &known()).replace(",\"", ",\n\""));
+    assert_snapshot!(status::json(&overview(), None, &known()).replace(",\"", ",\n\""));
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
 #[test]
 fn a_spare_peer_is_usable_but_not_shown_as_ready() {
     let known = [usable(), PeerView { link: LinkView::Spare, load: None, heard: Some(40_000), ..usable() }];
-    let status = status::text(&overview(), &known, SystemTime::UNIX_EPOCH, false);
+    let status = status::text(&overview(), None, &known, SystemTime::UNIX_EPOCH, false);
     assert!(status.contains("1 of 2 peers ready, 1 more on demand\n"), "{status}");
     assert!(status.ends_with("  not connected until it is needed; last seen 40 s ago\n"), "{status}");
     assert!(peers::text(&known, false).ends_with("  usable, as far as is known without a link\n"));

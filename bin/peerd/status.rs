@@ -1,5 +1,6 @@
 //! The output of `status`: the daemon and its peers, with the reason for each that cannot be used.
 
+use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::port::local::{HeardView, Overview, PeerView, PortView, RefusalView};
@@ -31,6 +32,8 @@ struct StatusJson<'a> {
     statement: Option<Statement>,
     ports: Vec<Port<'a>>,
     discovery: Option<DiscoveryJson>,
+    /// Where the cluster page and `/metrics` are served.
+    web: Option<SocketAddr>,
     confinement: Option<flotilla_messages::Extent>,
     warnings: &'a [String],
     peers: Vec<PeerJson<'a>>,
@@ -105,7 +108,7 @@ impl From<HeardView> for DiscoveryJson {
 }
 
 /// The status as one line of JSON.
-pub fn json(overview: &Overview, peers: &[PeerView]) -> String {
+pub fn json(overview: &Overview, web: Option<SocketAddr>, peers: &[PeerView]) -> String {
     let status = StatusJson {
         fingerprint: overview.fingerprint.to_string(),
         name: overview.name.as_deref(),
@@ -119,6 +122,7 @@ pub fn json(overview: &Overview, peers: &[PeerView]) -> String {
         statement: overview.statement.map(|(serial, expires)| Statement { serial, expires }),
         ports: overview.ports.iter().map(Port::from).collect(),
         discovery: overview.discovery.map(DiscoveryJson::from),
+        web,
         confinement: overview.confinement,
         warnings: &overview.warnings,
         peers: peers.iter().map(PeerJson::from).collect(),
@@ -129,7 +133,13 @@ pub fn json(overview: &Overview, peers: &[PeerView]) -> String {
 
 /// The status as text: the daemon, and a line for each peer. With `verbose`, ports, trust and refusals are included, and a
 /// paragraph for each peer.
-pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: bool) -> String {
+pub fn text(
+    overview: &Overview,
+    web: Option<SocketAddr>,
+    peers: &[PeerView],
+    now: SystemTime,
+    verbose: bool,
+) -> String {
     let now = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let up = span(now.saturating_sub(overview.since));
     let name = overview.name.as_ref().map(|name| format!(" on {name}")).unwrap_or_default();
@@ -152,6 +162,9 @@ pub fn text(overview: &Overview, peers: &[PeerView], now: SystemTime, verbose: b
         line("trust", &trust(overview));
     } else {
         line("ports", &open_ports(overview));
+    }
+    if let Some(web) = web {
+        line("web", &format!("http://{web} (cluster page and /metrics; log in with `peerd web`)"));
     }
     for warning in &overview.warnings {
         line("warning", warning);

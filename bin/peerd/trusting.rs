@@ -96,10 +96,11 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
     loop {
         let daemon = Online::of(home)?.ok_or(CommandError::NotRunning)?;
         let (overview, peers) = daemon.status()?;
+        let web = home.ports()?.and_then(|ports| ports.web);
         let mut text = if json {
-            status::json(&overview, &peers)
+            status::json(&overview, web, &peers)
         } else {
-            status::text(&overview, &peers, SystemTime::now(), verbose)
+            status::text(&overview, web, &peers, SystemTime::now(), verbose)
         };
         if !watch {
             return print(&text);

@@ -3,10 +3,12 @@
 use std::fs::{self, File, Permissions};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::guest::Guest;
 use crate::machine::{Lan, Machine, WEB, befriend, failed, succeeded, until};
@@ -149,13 +151,60 @@ fn metrics_need_the_token_of_a_private_file() {
 }
 
 #[test]
+fn a_token_that_tests_could_read_is_refused() {
+    let machine = Machine::with_page("alpha");
+    symlink("/etc", machine.path("link")).unwrap();
+    // Nothing can be created in `/sys`, should the check fail.
+    for file in ["/etc/passwd", "link/passwd", "/sys/new/token"] {
+        let start = machine.serving("start", &[&format!("--set=web.metrics-token={file}")]).output().unwrap();
+        failed(start, 1, &[file, "can read system directories"]);
+    }
+}
+
+#[test]
 fn no_login_is_made_for_a_port_that_the_daemon_does_not_have() {
-    let (machine, squatter) = (Machine::running(), TcpListener::bind("127.0.0.1:0").unwrap());
-    machine.refused(&["web"], 1, &["the page is off", "peerd.toml"]);
+    let (machine, squatter) = (Machine::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let taken = format!("--set=web.address={}", squatter.local_addr().unwrap());
-    let restart = machine.serving("restart", &["--set=web.enabled=true", &taken]).output().unwrap();
-    failed(restart, 1, &["cannot listen", "web.address"]);
+    let start = machine.serving("start", &["--set=web.enabled=true", &taken]).output().unwrap();
+    failed(start, 1, &["cannot listen", "web.address"]);
     machine.refused(&["web"], 1, &["not running"]);
+    machine.start(&[]);
+    machine.refused(&["web"], 1, &["page is off", "peerd.toml"]);
+}
+
+#[test]
+fn a_restart_that_would_fail_leaves_the_daemon_running() {
+    let ((machine, http), squatter) = (serving(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let pid = machine.pid();
+    let restart = |setting: &str, address| {
+        machine.serving("restart", &[&format!("--set={setting}={address}")]).output().unwrap()
+    };
+    for setting in ["web.address", "work.address", "status.address", "local.address"] {
+        failed(restart(setting, squatter.local_addr().unwrap()), 1, &[setting, "not stopped"]);
+    }
+    // The daemon's own port does not count as taken.
+    fs::set_permissions(machine.path("data/metrics.token"), Permissions::from_mode(0o640)).unwrap();
+    failed(restart("web.address", http.0), 1, &["chmod 600", "not stopped"]);
+    assert_eq!(machine.pid(), pid);
+    assert!(machine.done(&["status"]).contains(&format!("http://{}", http.0)));
+}
+
+#[test]
+fn top_reports_a_frozen_daemon_and_restores_the_terminal_after_a_signal() {
+    let machine = Machine::running();
+    for (signal, freeze) in [(Signal::HUP, false), (Signal::QUIT, true)] {
+        let mut terminal = Terminal::new(100);
+        let mut top = terminal.start(&[], r#"exec "$@""#, &machine.command(&["top"]));
+        terminal.until("it shows the cluster", |terminal| terminal.text().contains("Queued"));
+        if freeze {
+            machine.send(Signal::STOP);
+            terminal.until("it warns", |terminal| terminal.text().contains("is not responding"));
+            machine.send(Signal::CONT);
+        }
+        kill_process(Pid::from_child(&top), signal).unwrap();
+        assert_eq!(terminal.wait(&mut top), Some(0));
+        assert!(terminal.is_untouched());
+    }
 }
 
 #[test]
@@ -177,19 +226,20 @@ fn the_token_is_not_in_the_arguments_of_the_browser() {
 }
 
 #[test]
-fn silent_connections_give_way_to_at_most_32_readers() {
+fn neither_silent_connections_nor_readers_lock_out_metrics() {
     let (machine, http) = serving();
     let (page, cookie) = http.log_in(&login(&machine));
     let reader = || {
-        let mut stream = http.open(&format!("{page}events"), &cookie);
-        let mut start = [0; 12];
-        (stream.read_exact(&mut start).is_ok() && start.ends_with(b"200")).then_some(stream)
+        let mut lines =
+            BufReader::new(http.open(&format!("{page}events"), &cookie)).lines().map_while(Result::ok);
+        lines.any(|line| line.starts_with("data: ")).then_some(lines)
     };
     let mut readers = vec![reader().unwrap()];
     let _silent: Vec<_> = (0..64).map(|_| http.send("")).collect();
-    readers.extend((1..32).map(|_| reader().unwrap()));
+    readers.extend((1..24).map(|_| reader().unwrap()));
     assert!(reader().is_none());
-    assert!(BufReader::new(readers.remove(0)).lines().any(|line| line.unwrap().contains("id=\"machines\"")));
+    assert_eq!(code(&http.get("/metrics", &bearer(&machine))), "200");
+    assert!(readers.remove(0).any(|line| line.contains("id=\"machines\"")));
     until("the seat is free", || reader().is_some());
 }
 
@@ -221,7 +271,7 @@ fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
     let tree = Fixture::with(&[("a", "exit 1"), ("b", "exec sleep 600")]);
     let root = own.dir.path().join("<i>\x1b[5m");
     copy(&tree.root(), &root);
-    let mut run = own.run_on(&peer, &root);
+    let run = own.run_on(&peer, &root);
 
     // Each machine has one half from its own daemon, and the other half from its neighbour.
     for machine in [&own, &peer] {
@@ -239,8 +289,7 @@ fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
     assert_eq!(terminal.wait(&mut top), Some(0));
     assert!(terminal.is_untouched() && !terminal.text().contains("\x1b[5m"));
 
-    run.kill().unwrap();
-    run.wait().unwrap();
+    drop(run);
     let metrics = |machine| Http::of(machine).get("/metrics", &bearer(machine));
     until("the run is gone", || metrics(&own).contains("\npeerd_runs 0\n"));
     until("the job is gone", || metrics(&peer).contains("peerd_clients{state=\"served\"} 0\n"));

@@ -161,7 +161,7 @@ impl Machine {
     }
 
     /// Waits until `peer` is usable, then starts a run of this tree without local jobs.
-    pub fn run_on(&self, peer: &Self, root: &Path) -> Child {
+    pub fn run_on(&self, peer: &Self, root: &Path) -> KilledOnDrop {
         let key = peer.name();
         until("the peer is usable", || self.peer(&key)["usable"] == true);
         let mut runner = Command::new(env!("CARGO_BIN_EXE_runner"));
@@ -172,7 +172,7 @@ impl Machine {
             .env("FLOTILLA_HOME", self.path(""))
             .env("XDG_CACHE_HOME", self.path("cache"));
         runner.env_remove("GITHUB_ACTIONS").env_remove("LD_LIBRARY_PATH");
-        runner.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap()
+        KilledOnDrop(runner.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
     }
 
     /// Returns the machine's fingerprint.
@@ -221,6 +221,16 @@ impl Drop for Machine {
         {
             let _ = kill_process(pid, Signal::KILL);
         }
+    }
+}
+
+/// A process that does not outlive its test, even if that panics.
+pub struct KilledOnDrop(Child);
+
+impl Drop for KilledOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 

@@ -112,7 +112,7 @@ impl Cluster {
     pub fn members(&self) -> Vec<Member<'_>> {
         let Overview { fingerprint, jobs, load, confinement, .. } = self.own;
         let activity = Some(&self.activities.own);
-        let trouble = confinement.is_none().then(|| "refuses the tests of others".to_owned());
+        let trouble = confinement.is_none().then(|| "refuses tests from other machines".to_owned());
         let state = MemberState::of(Some(load), activity, trouble.is_some());
         let place = "this machine".to_owned();
         let own =
@@ -183,7 +183,7 @@ impl Cluster {
     pub fn left_out(&self) -> Option<String> {
         let count = self.trusted.len().saturating_sub(MOST_MEMBERS)
             + self.strangers.len().saturating_sub(peers::MOST_STRANGERS);
-        (count > 0).then(|| format!("Machines that are not shown: {count}. See `peerd peers --all`."))
+        (count > 0).then(|| format!("Machines not shown: {count}. See `peerd peers --all`."))
     }
 }
 

@@ -5,33 +5,33 @@ use flotilla_messages::port::activity::{
 };
 
 use super::snapshot::{Cluster, Member};
-use crate::format::{bytes, span};
+use crate::format::span;
 
-/// The headings of [`figures`].
+/// The headings of [`numbers`].
 pub const COLUMNS: [&str; 5] = ["Running", "Tests/s", "Queued", "Load", "Store"];
-/// Stands for a figure that is not known.
+/// Stands for a number that is not known.
 pub const UNKNOWN: &str = "–";
 /// Stands for an empty list of runs.
-pub const NO_RUNS: &str = "No machine reports a run.";
+pub const NO_RUNS: &str = "No active runs reported.";
 /// Stands for an empty list of refusals.
-pub const NO_REFUSALS: &str = "Nobody was refused.";
+pub const NO_REFUSALS: &str = "No refused machines or connections.";
 
 /// One sum over the cluster.
 pub struct HourChart {
     /// What is summed up.
     pub title: &'static str,
     /// The sum at this moment.
-    pub now: String,
+    pub now: f32,
     /// What it is a part of, such as `of 8 slots`; may be empty.
     pub of: String,
-    /// Its means over the [`period`], oldest first; `None` where nobody watched.
+    /// Its averages over the [`period`], oldest first; `None` where nobody watched.
     pub hour: Vec<Option<f32>>,
 }
 
 impl HourChart {
-    /// The highest mean.
+    /// The highest average, or the current value if that is higher.
     pub fn peak(&self) -> f32 {
-        self.hour.iter().flatten().copied().fold(0.0, f32::max)
+        self.hour.iter().flatten().copied().fold(self.now, f32::max)
     }
 }
 
@@ -51,7 +51,7 @@ pub fn period(cluster: &Cluster) -> String {
 pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
     let chart = |title, of, value: fn(Sample) -> f32| HourChart {
         title,
-        now: rounded(value(cluster.activities.sample())),
+        now: value(cluster.activities.sample()),
         of,
         hour: recent(cluster).iter().map(|sample| sample.map(value)).collect(),
     };
@@ -71,22 +71,28 @@ pub fn rounded(value: f32) -> String {
     if value < 10.0 { (value * 10.0).round() / 10.0 } else { value.round() }.to_string()
 }
 
+/// `0 MiB`, `50 MiB`, `10 GiB`: binary units, like `work.store-limit`.
+pub fn store_size(bytes: u64) -> String {
+    match bytes.div_ceil(1 << 20) {
+        mib @ ..1024 => format!("{mib} MiB"),
+        mib => format!("{} GiB", rounded(mib as f32 / 1024.0)),
+    }
+}
+
 /// The daemon's version and age.
 pub fn daemon(cluster: &Cluster) -> String {
     format!("peerd {}, up {}", cluster.own.software, span(cluster.now.saturating_sub(cluster.own.since)))
 }
 
-/// The figures of a machine, in the order of [`COLUMNS`].
-pub fn figures(Member { activity, slots, load, .. }: &Member<'_>) -> [Option<String>; 5] {
+/// The numbers of a machine, in the order of [`COLUMNS`].
+pub fn numbers(Member { activity, slots, load, .. }: &Member<'_>) -> [Option<String>; 5] {
     let running = activity.map_or(UNKNOWN.to_owned(), |activity| activity.tests.running.to_string());
     [
         slots.map(|slots| format!("{running} / {slots}")),
         activity.map(|activity| rounded(activity.rate())),
         activity.map(|activity| activity.tests.queued.to_string()),
         load.and_then(|load| load.average).map(|hundredths| format!("{:.1}", hundredths as f32 / 100.0)),
-        activity
-            .and_then(|activity| activity.store)
-            .map(|store| if store.used == 0 { "empty".to_owned() } else { bytes(store.used) }),
+        activity.and_then(|activity| activity.store).map(|store| store_size(store.used)),
     ]
 }
 
@@ -94,7 +100,7 @@ pub fn figures(Member { activity, slots, load, .. }: &Member<'_>) -> [Option<Str
 pub fn work(cluster: &Cluster, member: &Member<'_>) -> Vec<(String, String)> {
     let own = member.runs().iter().map(|run| {
         (
-            format!("{} for itself", subject(&run.subject)),
+            format!("{} (local run)", subject(&run.subject)),
             format!("{} running, {} done", run.here.running, run.here.ran),
         )
     });

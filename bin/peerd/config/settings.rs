@@ -45,7 +45,7 @@ pub struct Settings {
     pub discovery: Discovery,
     /// The rules of transitive trust.
     pub trust: Trust,
-    /// The page of the cluster, and metrics.
+    /// The cluster page, and metrics.
     pub web: Web,
     /// The log.
     pub log: Log,
@@ -165,12 +165,12 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Web {
-        /// Whether to serve the page of the cluster (`peerd web`) and /metrics.
+        /// Whether to serve the cluster page (`peerd web`) and /metrics.
         [network] pub enabled: bool,
-        /// Their address: a port of 127.0.0.1 or of ::1.
+        /// The address to listen on; the host must be 127.0.0.1 or ::1.
         [network] #[serde(deserialize_with = "localhost")]
         pub address: SocketAddr,
-        /// The file with the bearer token of /metrics, relative to the home directory; mode 0600, created if it is missing.
+        /// The file with the bearer token for /metrics, relative to the home directory; mode 0600, created if it is missing.
         [path] pub metrics_token: PathBuf,
     }
 }

@@ -2,6 +2,8 @@
 
 use std::io::{self, IsTerminal, Stdout};
 use std::mem::ManuallyDrop;
+use std::pin::pin;
+use std::time::Duration;
 
 use actix_rt::signal::unix::{SignalKind, signal};
 use flotilla_actors::kit::unix_seconds;
@@ -12,16 +14,20 @@ use ratatui::backend::CrosstermBackend;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::screen::TopScreen;
+use super::screen::{TopScreen, mark_stale};
 use crate::peerd::cluster::Cluster;
 use crate::peerd::error::{CommandError, ServeError};
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::status::WATCH_INTERVAL;
 use crate::terminal::is_capable;
 
+/// How long the daemon may take to answer before the screen is marked as out of date.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+
 /// A reason to draw again.
 enum TopNews {
     Cluster(Box<Cluster>),
+    Stale,
     Terminal(io::Result<Event>),
 }
 
@@ -32,12 +38,18 @@ pub fn top(home: &Home) -> Result<(), CommandError> {
         return Err(CommandError::NoScreen);
     }
     daemon.ask(async |client| {
+        // The first question makes the neighbours report, and fails if the daemon is too old.
+        client.activities().await.map_err(OnlineError::from)?;
+        let mut hangup = signal(SignalKind::hangup()).map_err(ServeError::Signals)?;
+        let mut quit = signal(SignalKind::quit()).map_err(ServeError::Signals)?;
         let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
         // Its `drop` panics if the terminal has hung up.
         let mut terminal = ManuallyDrop::new(ratatui::try_init()?);
         let ended = tokio::select! {
             ended = show(client, &mut terminal) => ended,
+            _ = hangup.recv() => Ok(()),
+            _ = quit.recv() => Ok(()),
             _ = terminate.recv() => Ok(()),
             _ = interrupt.recv() => Ok(()),
         };
@@ -57,10 +69,11 @@ async fn show(
     std::thread::Builder::new()
         .spawn(move || while keys.send(TopNews::Terminal(event::read())).is_ok() {})?;
     let drawing = async {
-        let (mut screen, mut cluster) = (TopScreen::default(), None);
+        let (mut screen, mut cluster, mut is_stale) = (TopScreen::default(), None, false);
         while let Some(news) = news.recv().await {
             match news {
-                TopNews::Cluster(latest) => cluster = Some(latest),
+                TopNews::Cluster(latest) => (cluster, is_stale) = (Some(latest), false),
+                TopNews::Stale => is_stale = true,
                 TopNews::Terminal(event) => {
                     match event?.as_key_press_event().map(|key| (key.code, key.modifiers)) {
                         Some(
@@ -72,13 +85,18 @@ async fn show(
                     }
                 }
             }
-            if let Some(cluster) = &cluster {
-                terminal.draw(|frame| screen.draw(frame, cluster))?;
-            }
+            terminal.draw(|frame| {
+                if let Some(cluster) = &cluster {
+                    screen.draw(frame, cluster);
+                }
+                if is_stale {
+                    mark_stale(frame);
+                }
+            })?;
         }
         Ok(())
     };
-    // Side by side, so that keys work while the daemon does not answer.
+    // Side by side, so that keys work while the daemon is not responding.
     tokio::select! {
         ended = drawing => ended,
         ended = ask(client, sender) => Ok(ended.map_err(OnlineError::from)?),
@@ -86,14 +104,23 @@ async fn show(
 }
 
 async fn ask(client: &mut Client, news: UnboundedSender<TopNews>) -> Result<(), AskError> {
-    // The first question makes the neighbours report.
-    client.activities().await?;
     loop {
-        let (own, peers) = (client.overview().await?, client.peers().await?);
-        let cluster = Cluster::new(unix_seconds(), own, peers, client.activities().await?);
+        let mut answer = pin!(cluster(client));
+        let cluster = match actix_rt::time::timeout(STALE_AFTER, &mut answer).await {
+            Ok(cluster) => cluster?,
+            Err(_) => {
+                let _ = news.send(TopNews::Stale);
+                answer.await?
+            }
+        };
         if news.send(TopNews::Cluster(Box::new(cluster))).is_err() {
             return Ok(());
         }
         actix_rt::time::sleep(WATCH_INTERVAL).await;
     }
+}
+
+async fn cluster(client: &mut Client) -> Result<Cluster, AskError> {
+    let (own, peers) = (client.overview().await?, client.peers().await?);
+    Ok(Cluster::new(unix_seconds(), own, peers, client.activities().await?))
 }

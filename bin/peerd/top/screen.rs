@@ -83,9 +83,18 @@ impl TopScreen {
     }
 }
 
+/// Greys out what was drawn, and says why in the empty line below the title.
+pub fn mark_stale(frame: &mut Frame<'_>) {
+    let area = frame.area();
+    frame.buffer_mut().set_style(area, Style::reset().dim());
+    if let Some(line) = area.rows().nth(1) {
+        frame.render_widget("Out of date: peerd is not responding".red().bold().not_dim(), line);
+    }
+}
+
 fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
     let [text, bars] = Layout::vertical([Length(2), Length(2)]).areas(area);
-    let now = chart.now.as_str().bold() + format!(" {}", chart.of).dim();
+    let now = words::rounded(chart.now).bold() + format!(" {}", chart.of).dim();
     frame.render_widget(Paragraph::new(vec![chart.title.dim().into(), now]), text);
     let (width, samples, peak) = (usize::from(bars.width), chart.hour.len(), chart.peak().max(1.0));
     // Two lines have 16 steps. Zero gets the first one, so that it differs from a gap.
@@ -126,12 +135,12 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
 
 fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line<'static>> {
     let names = members.iter().map(|member| cluster.name(member.key).width()).fold(12, usize::max);
-    let row = |name: &str, state: Span<'static>, figures: [&str; 5], place: &str| {
+    let row = |name: &str, state: Span<'static>, numbers: [&str; 5], place: &str| {
         let gap = |used: usize, of: usize| Span::from(" ".repeat(of.saturating_sub(used)));
         let mut line =
             name.to_owned().bold() + gap(name.width(), names + 2) + state.clone() + gap(state.width(), 8);
         line.extend(
-            figures.iter().zip(WIDTHS).map(|(figure, width)| Span::from(format!(" {figure:>width$}"))),
+            numbers.iter().zip(WIDTHS).map(|(number, width)| Span::from(format!(" {number:>width$}"))),
         );
         // A cut address would look like another one.
         line.extend((line.width() + 2 + place.width() <= width).then(|| format!("  {place}").dim()));
@@ -146,9 +155,9 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
             MemberState::Unusable => Color::Red,
             MemberState::Spare | MemberState::Away => Color::Reset,
         };
-        let figures = words::figures(member);
-        let figures = figures.each_ref().map(|figure| figure.as_deref().unwrap_or(words::UNKNOWN));
-        lines.push(row(&cluster.name(member.key), member.state.word().fg(color), figures, &member.place));
+        let numbers = words::numbers(member);
+        let numbers = numbers.each_ref().map(|number| number.as_deref().unwrap_or(words::UNKNOWN));
+        lines.push(row(&cluster.name(member.key), member.state.word().fg(color), numbers, &member.place));
         lines.extend(member.trouble.iter().flat_map(|trouble| wrapped("  ", trouble, width)));
         lines.extend(
             words::work(cluster, member)

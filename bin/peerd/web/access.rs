@@ -1,7 +1,7 @@
 //! Who may read. Every local user, and every web page in their browsers, can connect.
 //!
-//! A login is a file in the home, named by the digest of its address: only the owner can make one, and only one request
-//! can remove it. The address has a random *place*, the path for which the cookie is valid. Browsers send cookies to
+//! A login is a file in the home, named by the digest of its URL: only the owner can make one, and only one request
+//! can remove it. The URL has a random *place*, the path for which the cookie is valid. Browsers send cookies to
 //! all ports of a host, so a cookie for `/` would reach any other user's server.
 
 use std::fs;
@@ -9,12 +9,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use blake3::Hash;
+use flotilla_actors::execution::confine::is_installed;
 use flotilla_actors::trust::identity::{Home, HomeError};
 
 use crate::host;
 use crate::peerd::error::{CommandError, FEWEST_TOKEN_CHARS, ServeError};
 
-/// How long the address of a login is valid.
+/// How long the URL of a login is valid.
 pub const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
 const LOGINS: &str = "data/logins";
 const COOKIE: &str = "flotilla=";
@@ -30,12 +31,11 @@ pub struct Access {
 impl Access {
     /// Reads the token of `/metrics`, which is created if it is missing.
     pub fn new(home: &Home, token_file: &Path) -> Result<Self, CommandError> {
-        let token = home.secret(token_file, &format!("{}\n", random_word()?))?;
-        let token = token.trim();
-        if token.len() < FEWEST_TOKEN_CHARS || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(ServeError::Token(home.path().join(token_file)).into());
-        }
-        Ok(Self { logins: home.path().join(LOGINS), key: random()?, metrics: blake3::hash(token.as_bytes()) })
+        Ok(Self {
+            logins: home.path().join(LOGINS),
+            key: random()?,
+            metrics: metrics_token(home, token_file)?,
+        })
     }
 
     /// Uses up a login. Returns the value of `Set-Cookie` if it was valid.
@@ -60,13 +60,38 @@ impl Access {
         })
     }
 
+    /// The secret by which an open page recognizes this server. Unlike the cookie, the browser never sends it, so
+    /// whoever takes the port later does not learn it.
+    pub fn proof(&self, place: &str) -> String {
+        // No place contains a slash, so this is nobody's cookie.
+        self.signature(&format!("{place}/proof")).to_string()
+    }
+
     fn signature(&self, place: &str) -> Hash {
         blake3::keyed_hash(&self.key, place.as_bytes())
     }
 }
 
-/// Makes a login at `origin`, and removes expired ones. Returns its address and its file, whose text `content` makes
-/// of the address.
+/// Returns the digest of the token of `/metrics`. Its file is created if it is missing.
+pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
+    let path = home.path().join(file);
+    // Tests run as the daemon's user, so the file's mode does not stop them. They never see the home.
+    if let Some(real) = path.ancestors().find_map(|existing| existing.canonicalize().ok())
+        && is_installed(&real)
+        && !home.path().canonicalize().is_ok_and(|home| real.starts_with(home))
+    {
+        return Err(ServeError::TokenExposed(path).into());
+    }
+    let token = home.secret(file, &format!("{}\n", random_word()?))?;
+    let token = token.trim();
+    if token.len() < FEWEST_TOKEN_CHARS || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(ServeError::Token(path).into());
+    }
+    Ok(blake3::hash(token.as_bytes()))
+}
+
+/// Makes a login at `origin`, and removes expired ones. Returns its URL and its file, whose text `content` makes
+/// of the URL.
 pub fn new_login(
     home: &Home,
     origin: &str,
@@ -78,9 +103,9 @@ pub fn new_login(
         let _ = fs::remove_file(file);
     }
     let login = format!("{}/?token={}", random_word()?, random_word()?);
-    let (address, file) = (format!("{origin}/{login}"), Path::new(LOGINS).join(login_file(&login)));
-    home.secret(&file, &content(&address))?;
-    Ok((address, home.path().join(file)))
+    let (url, file) = (format!("{origin}/{login}"), Path::new(LOGINS).join(login_file(&login)));
+    home.secret(&file, &content(&url))?;
+    Ok((url, home.path().join(file)))
 }
 
 fn login_file(login: &str) -> String {

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use actix_web::web::Bytes;
 use flotilla_actors::daemon::Observer;
 use flotilla_actors::kit::unix_seconds;
-use futures_util::stream::{self, Stream};
+use futures_util::stream::{self, Stream, StreamExt};
 use tokio::sync::{Notify, watch};
 
 use super::page;
+use super::seats::STREAMS;
 use crate::peerd::cluster::Cluster;
 
 /// The time between updates.
@@ -55,18 +56,22 @@ impl Feed {
         Some((start.elapsed() * 20).clamp(WATCHED, UNWATCHED))
     }
 
-    /// Returns the events of one reader: first all parts, then those that change.
-    pub fn events(&self) -> impl Stream<Item = Result<Bytes, Infallible>> + use<> {
+    /// Returns the events of one reader: `proof`, all parts, then those that change. `None` if there are too many readers.
+    pub fn events(&self, proof: &str) -> Option<impl Stream<Item = Result<Bytes, Infallible>> + use<>> {
+        if self.parts.receiver_count() >= STREAMS {
+            return None;
+        }
         let parts = self.parts.subscribe();
         if self.parts.receiver_count() == 1 {
             self.first_reader.notify_one();
         }
-        stream::unfold((parts, Vec::new()), |(mut parts, sent)| async move {
+        let updates = stream::unfold((parts, Vec::new()), |(mut parts, sent)| async move {
             parts.changed().await.ok()?;
             let latest = parts.borrow_and_update().clone();
             let changed: Vec<_> = latest.iter().filter(|part| !sent.contains(*part)).cloned().collect();
             Some((Ok(changed.concat().into()), (parts, latest)))
-        })
+        });
+        Some(stream::iter([Ok(event(proof))]).chain(updates))
     }
 }
 

@@ -32,18 +32,18 @@ fn of_daemon(all: &mut Registry, own: &Overview) {
     all.register("build", "The version of the daemon", Info::new([("version", own.software.clone())]));
     all.register_with_unit(
         "start_time",
-        "When the daemon started, since 1970",
+        "When the daemon started, in Unix time",
         Unit::Seconds,
         gauge(own.since),
     );
     all.register("warnings", "Warnings that `peerd status` shows", gauge(own.warnings.len()));
-    all.register("draining", "1 if the daemon starts no more tests of clients", gauge(own.load.draining));
-    all.register("slots", "Job slots of this machine", gauge(own.jobs));
     all.register(
-        "reserved_slots",
-        "Job slots that this machine's own runs have reserved",
-        gauge(own.load.claimed),
+        "draining",
+        "1 if the daemon is draining: it starts no new tests for clients",
+        gauge(own.load.draining),
     );
+    all.register("slots", "Job slots of this machine", gauge(own.jobs));
+    all.register("reserved_slots", "Job slots reserved by local runs", gauge(own.load.claimed));
 }
 
 fn of_work(all: &mut Registry, own: &Activity) {
@@ -52,24 +52,24 @@ fn of_work(all: &mut Registry, own: &Activity) {
         [("expected", tests.ran.saturating_sub(tests.unexpected)), ("unexpected", tests.unexpected)];
     all.register(
         "tests",
-        "Tests that ran on this machine, for clients and own runs",
+        "Tests that ran on this machine, for clients and local runs",
         counters("outcome", &outcomes),
     );
     all.register("running_tests", "Tests that are running on this machine", gauge(tests.running));
-    all.register("queued_tests", "Tests of clients that wait for a job slot", gauge(tests.queued));
+    all.register("queued_tests", "Client tests waiting for a job slot", gauge(tests.queued));
     let clients = [("served", own.served.into()), ("waiting", own.waiting.into())];
-    all.register("clients", "Runs of other machines that use this one", gauges("state", &clients));
-    all.register("runs", "Runs that were started on this machine and still go on", gauge(own.own_runs));
+    all.register("clients", "Runs from other machines that are using this one", gauges("state", &clients));
+    all.register("runs", "Active runs started on this machine", gauge(own.own_runs));
     if let Some(store) = own.store {
         all.register_with_unit(
             "store_used",
-            "Disk space of the stored inputs",
+            "Disk space used by stored inputs",
             Unit::Bytes,
             gauge(store.used),
         );
         all.register_with_unit(
             "store_limit",
-            "The limit of the stored inputs",
+            "Disk space limit for stored inputs",
             Unit::Bytes,
             gauge(store.limit),
         );

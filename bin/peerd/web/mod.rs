@@ -1,4 +1,4 @@
-//! The page of the cluster and `/metrics`, on loopback. They only read.
+//! The cluster page and `/metrics`, on loopback. Both are read-only.
 //!
 //! | file | holds |
 //! |---|---|
@@ -18,6 +18,7 @@ mod page;
 mod seats;
 mod server;
 
+pub use access::metrics_token;
 pub use command::open_page;
 #[cfg(test)]
 pub use metrics::table_of_metrics;

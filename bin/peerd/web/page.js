@@ -1,7 +1,8 @@
-// Keeps the page up to date. Each event is the HTML of one part; the daemon has escaped it.
+// Keeps the page up to date. Each event after the first is the HTML of one part; the daemon has escaped it.
 
 // The clock is a part, so a daemon that works is never silent for this long.
 const PATIENCE_MS = 12_000;
+const SILENT = "Out of date: peerd is not responding";
 
 const live = document.getElementById("live");
 const pause = document.getElementById("pause");
@@ -32,7 +33,7 @@ function show(tone, text) {
 
 function expectNews() {
   clearTimeout(silence);
-  silence = setTimeout(() => show("bad", "Out of date: peerd does not answer"), PATIENCE_MS);
+  silence = setTimeout(() => show("bad", SILENT), PATIENCE_MS);
 }
 
 function connect() {
@@ -43,7 +44,17 @@ function connect() {
   show("neutral", "Connecting");
   expectNews();
   events = new EventSource("events");
+  // Once the daemon stops, any local user can take its port. So each connection, including those that the browser
+  // reopens by itself, must begin with the secret that came with this page.
+  let proven = false;
+  let trouble = SILENT;
+  events.onopen = () => (proven = false);
   events.onmessage = ({ data }) => {
+    if (!proven) {
+      proven = data === live.dataset.proof;
+      if (!proven) giveUp();
+      return;
+    }
     const template = document.createElement("template");
     template.innerHTML = data;
     const part = template.content.firstElementChild;
@@ -51,11 +62,22 @@ function connect() {
     show("good", "Live");
     expectNews();
   };
+  events.addEventListener("full", () => (trouble = "Out of date: too many open tabs"));
   events.onerror = () => {
+    if (events.readyState === EventSource.CLOSED) return giveUp();
     clearTimeout(silence);
-    const refused = events.readyState === EventSource.CLOSED;
-    show("bad", refused ? "Out of date: run “peerd web” again" : "Out of date: peerd does not answer");
+    show("bad", trouble);
+    trouble = SILENT;
   };
+}
+
+// Does not suggest reloading, which would load a page from whoever has the port now.
+function giveUp() {
+  events.close();
+  clearTimeout(silence);
+  document.removeEventListener("visibilitychange", connect);
+  pause.hidden = true;
+  show("bad", "Out of date: close this tab and run “peerd web”");
 }
 
 pause.hidden = false;

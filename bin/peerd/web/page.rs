@@ -1,16 +1,16 @@
-//! The templates. Addresses are relative, so that a proxy can serve the page below any prefix.
+//! The templates. URLs are relative, so that a proxy can serve the page below any prefix.
 
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::port::activity::RunProgress;
 use maud::{DOCTYPE, Markup, html};
 
-use crate::format::{bytes, time};
+use crate::format::time;
 use crate::peerd::cluster::words::{self, HourChart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 
-/// The page, complete without its script.
-pub fn whole(cluster: &Cluster) -> String {
+/// The page, complete without its script. The script accepts only streams that begin with `proof`.
+pub fn whole(cluster: &Cluster, proof: &str) -> String {
     let [clock, warnings, hour, runs, machines, trust, refused] = parts(cluster);
     let name = cluster.name(cluster.own.fingerprint);
     let body = html! {
@@ -19,7 +19,7 @@ pub fn whole(cluster: &Cluster) -> String {
             div { h1 { "Cluster " span.muted { "seen from " (name) } } (clock) }
             div.controls {
                 noscript { a href="./" { "Reload" } }
-                span #live role="status" {}
+                span #live role="status" data-proof=(proof) {}
                 button #pause type="button" hidden { "Pause" }
             }
         }
@@ -47,7 +47,7 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
             section #trust .card {
                 h2 { "Trust" }
                 p.muted { "The shortest chain of approvals from this machine to each peer." }
-                div.graph tabindex="0" role="group" aria-label="Chains of approvals" {
+                div.graph tabindex="0" role="group" aria-label="Approval chains" {
                     ul { (chains(cluster, &cluster.trust())) }
                 }
             }
@@ -60,9 +60,9 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
 pub fn locked() -> String {
     let body = html! {
         main.card.alone {
-            h1 { "This page needs a new address" }
-            p { "Run " code { "peerd web" } " on the daemon's machine, and open the address that it prints." }
-            p.muted { "Each address works once. You stay logged in until the browser or the daemon ends." }
+            h1 { "Login link missing or expired" }
+            p { "Run " code { "peerd web" } " on the daemon's machine and open the URL it prints." }
+            p.muted { "Each URL works once. You stay logged in until you close the browser or the daemon stops." }
         }
     };
     document("Not logged in", &html! {}, &body)
@@ -70,16 +70,16 @@ pub fn locked() -> String {
 
 /// Leads from a login to the page.
 pub fn entering() -> String {
-    document("Logged in", &refresh("./"), &html! { main.alone { a href="./" { "Go on to the cluster" } } })
+    document("Logged in", &refresh("./"), &html! { main.alone { a href="./" { "Continue" } } })
 }
 
-/// A file that leads a browser to this address.
-pub fn opener(address: &str) -> String {
-    html! { (DOCTYPE) title { "Flotilla" } (refresh(address)) a href=(address) { "Log in" } }.0
+/// A file that leads a browser to this URL.
+pub fn opener(url: &str) -> String {
+    html! { (DOCTYPE) title { "Flotilla" } (refresh(url)) a href=(url) { "Log in" } }.0
 }
 
-fn refresh(address: &str) -> Markup {
-    html! { meta http-equiv="refresh" content={ "0; url=" (address) }; }
+fn refresh(url: &str) -> Markup {
+    html! { meta http-equiv="refresh" content={ "0; url=" (url) }; }
 }
 
 fn document(title: &str, head: &Markup, body: &Markup) -> String {
@@ -106,7 +106,7 @@ fn chart(chart: &HourChart, period: &str) -> Markup {
     html! {
         div.card {
             h3 { (chart.title) }
-            p { strong { (chart.now) } " " span.muted { (chart.of) } }
+            p { strong { (words::rounded(chart.now)) } " " span.muted { (chart.of) } }
             svg viewBox=(size) preserveAspectRatio="none" aria-hidden="true" {
                 path.area d=(area) {}
                 path.line d=(line) {}
@@ -164,7 +164,7 @@ fn run(machine: &str, run: &RunProgress) -> Markup {
     }
 }
 
-/// A picture of a figure that stands beside it.
+/// A picture of a number that stands beside it.
 fn bar(fraction: f32) -> Markup {
     html! { svg.bar aria-hidden="true" { rect width=(format!("{:.1}%", fraction * 100.0)) height="100%" {} } }
 }
@@ -181,7 +181,7 @@ fn machines(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
                 tbody { @for member in members { (machine(cluster, member)) } }
             }
             @if cluster.trusted.is_empty() {
-                p.note { (with_code("To add a machine, run `peerd pair` there and here.")) }
+                p.note { (with_code("To add a machine, run `peerd pair` on both machines.")) }
             }
             @if let Some(rest) = cluster.left_out() { p.note { (with_code(&rest)) } }
         }
@@ -201,7 +201,13 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
         .zip(member.slots)
         .map(|(activity, slots)| bar(words::fraction(activity.tests.running.into(), slots.into())));
     let store = member.activity.and_then(|activity| activity.store);
-    let below = [used, None, None, None, store.map(|store| html! { small { "of " (bytes(store.limit)) } })];
+    let below = [
+        used,
+        None,
+        None,
+        None,
+        store.map(|store| html! { small { "of " (words::store_size(store.limit)) } }),
+    ];
     html! {
         tr {
             th scope="row" { b { (cluster.name(member.key)) } small { (member.place) } }
@@ -210,12 +216,12 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
                 @if let Some(trouble) = &member.trouble { p.muted { (with_code(trouble)) } }
                 @for (what, stage) in words::work(cluster, member) { p { (what) " " span.muted { (stage) } } }
             }
-            @for ((title, figure), below) in words::COLUMNS.iter().zip(words::figures(member)).zip(below) {
+            @for ((title, number), below) in words::COLUMNS.iter().zip(words::numbers(member)).zip(below) {
                 td.number data-title=(title) {
-                    @if let Some(figure) = figure {
-                        (figure)
+                    @if let Some(number) = number {
+                        (number)
                     } @else {
-                        span.muted role="img" aria-label="not known" { (words::UNKNOWN) }
+                        span.muted role="img" aria-label="unknown" { (words::UNKNOWN) }
                     }
                     (below.unwrap_or_default())
                 }
@@ -247,7 +253,7 @@ fn refused(cluster: &Cluster) -> Markup {
             @if all.is_empty() {
                 p.muted { (words::NO_REFUSALS) }
             } @else {
-                p.muted { "Strangers, by the names that they claim, and the latest refused connections." }
+                p.muted { "Untrusted machines (names unverified) and recently refused connections." }
                 ul {
                     @for one in all { li { b { (one.who) } small { (one.details) } p { (with_code(&one.why)) } } }
                 }
@@ -271,7 +277,7 @@ mod tests {
 
     #[test]
     fn the_page_without_its_script() {
-        let page = whole(&cluster("v8"));
+        let page = whole(&cluster("v8"), "proof");
         let blocks = ["<section", "<div", "<tr", "<td", "<li", "<p>", "<p ", "<path"];
         insta::assert_snapshot!(blocks.iter().fold(page, |page, tag| page.replace(tag, &format!("\n{tag}"))));
     }
@@ -281,7 +287,7 @@ mod tests {
         let mut cluster = cluster("<i>\"\x1b[2J\n\u{202e}");
         cluster.strangers[0].name = Some("<i>".into());
         cluster.own.ports[1].refusals[0].reason = "`<i>`<i>".into();
-        let page = whole(&cluster);
+        let page = whole(&cluster, "");
         assert!(page.contains(r"&lt;i&gt;&quot;\x1b[2J\n\u{202e}") && !page.contains("<i>"), "{page}");
     }
 
@@ -292,8 +298,14 @@ mod tests {
             let key = Fingerprint([number; 32]);
             trusted.push(PeerView { fingerprint: key, chain: vec![key], name: None, ..trusted[0].clone() });
         }
-        let page = whole(&Cluster::new(now, own, trusted, activities));
+        let page = whole(&Cluster::new(now, own, trusted, activities), "");
         assert!(page.contains("not shown: 52.") && page.contains("v8/mjsunit for alpha"));
+    }
+
+    #[test]
+    fn the_peak_is_never_below_the_current_value() {
+        let rising = HourChart { title: "", now: 8.0, of: String::new(), hour: vec![Some(2.0)] };
+        assert!(chart(&rising, "").0.contains("peak 8"));
     }
 
     #[test]

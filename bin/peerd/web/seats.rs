@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The maximum number of connections.
 pub const SEATS: usize = 32;
+/// How many of them may be streams of events. The rest stay free for `/metrics` and logins.
+pub const STREAMS: usize = 24;
 
 /// The connections, oldest first.
 #[derive(Default)]

@@ -25,6 +25,10 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const STYLE: &str = concat!(include_str!("../../assets/base.css"), include_str!("page.css"));
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const NO_TOKEN: &str = "Bearer token missing or wrong. It is in data/metrics.token in peerd's home, \
+                        unless web.metrics-token names another file.\n";
+/// The whole stream of one reader too many. An error status would keep the browser from trying again.
+const FULL: &str = "event: full\ndata:\n\n";
 
 /// A server that has its port and its secrets, and does not answer yet.
 pub struct WebServer {
@@ -46,7 +50,7 @@ impl WebServer {
             return Ok(None);
         }
         let access = Access::new(home, &settings.metrics_token)?;
-        let failed = |source| ServeError::Web { address: settings.address, source };
+        let failed = |source| ServeError::Listen { section: "web", address: settings.address, source };
         let listener = TcpListener::bind(settings.address).map_err(failed)?;
         Ok(Some(Self { address: listener.local_addr().map_err(failed)?, listener, access }))
     }
@@ -78,14 +82,14 @@ impl WebServer {
                     }
                 })
                 .listen(listener)
-                .map_err(|source| ServeError::Web { address, source })?
+                .map_err(|source| ServeError::Listen { section: "web", address, source })?
                 .run();
         let handle = server.handle();
         actix_rt::spawn(async {
-            server.await.inspect_err(|error| log::error!("the page has failed: {error}"))
+            server.await.inspect_err(|error| log::error!("the web server failed: {error}"))
         });
         actix_rt::spawn(async move { site.feed.run().await });
-        log::info!("page and metrics: {address}");
+        log::info!("cluster page and metrics: {address}");
         Ok(handle)
     }
 }
@@ -102,7 +106,7 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
     if request.method() != Method::GET {
         return answer(StatusCode::METHOD_NOT_ALLOWED, TEXT)
             .insert_header((header::ALLOW, "GET"))
-            .body("This server only reads.\n");
+            .body("This server is read-only.\n");
     }
     let is_reader = |place| site.access.admits_reader(place, &value(&request, header::COOKIE));
     let ok = |kind| answer(StatusCode::OK, kind);
@@ -121,22 +125,27 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
         }
         ["metrics"] => answer(StatusCode::UNAUTHORIZED, TEXT)
             .insert_header((header::WWW_AUTHENTICATE, "Bearer"))
-            .body("This needs the bearer token from the file web.metrics-token.\n"),
+            .body(NO_TOKEN),
         [place, "events"] if is_reader(place) => {
             seat.keep();
+            let Some(events) = site.feed.events(&site.access.proof(place)) else {
+                return ok("text/event-stream").body(FULL);
+            };
             // The header keeps nginx from holding events back.
-            ok("text/event-stream").insert_header(("x-accel-buffering", "no")).streaming(site.feed.events())
+            ok("text/event-stream").insert_header(("x-accel-buffering", "no")).streaming(events)
         }
         [place, ""] if is_reader(place) => {
             seat.keep();
-            site.feed.cluster().await.map_or_else(ending, |cluster| ok(HTML).body(page::whole(&cluster)))
+            site.feed.cluster().await.map_or_else(ending, |cluster| {
+                ok(HTML).body(page::whole(&cluster, &site.access.proof(place)))
+            })
         }
         // No redirect: after one that began on another site or in a file, browsers withhold a strict cookie.
         [place, ""] => site.access.log_in(place, request.query_string()).map_or_else(locked, |cookie| {
             ok(HTML).insert_header((header::SET_COOKIE, cookie)).body(page::entering())
         }),
         [""] | [_, "events"] => locked(),
-        _ => answer(StatusCode::NOT_FOUND, TEXT).body("There is no such page.\n"),
+        _ => answer(StatusCode::NOT_FOUND, TEXT).body("Page not found.\n"),
     }
 }
 

@@ -1,11 +1,13 @@
-//! The page of the cluster, served by real daemons.
+//! The cluster page, served by real daemons.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 
 use crate::browser::Browser;
-use crate::machine::{Lan, Machine, befriend};
+use crate::machine::{Lan, Machine, befriend, until};
 use crate::support::Fixture;
 
 /// Logs in through the file that `peerd web` opens. For the cookie, that is another site.
@@ -13,6 +15,25 @@ fn log_in(browser: &mut Browser, machine: &Machine) {
     machine.done(&["web", "--no-open"]);
     browser.open_file(&fs::read_dir(machine.path("data/logins")).unwrap().next().unwrap().unwrap().path());
     shows(browser, "h1", "seen from alpha");
+}
+
+/// Gives the same answer to every request, as another local user. Returns the heads of the requests.
+fn serve(listener: TcpListener, answer: &'static str) -> Receiver<String> {
+    let (heads, heard) = channel();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let heads = heads.clone();
+            // A browser also opens connections that it does not use.
+            std::thread::spawn(move || {
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let head: String = lines.take_while(|line| !line.is_empty()).collect();
+                if !head.is_empty() && heads.send(head).is_ok() {
+                    let _ = stream.write_all(answer.as_bytes());
+                }
+            });
+        }
+    });
+    heard
 }
 
 fn shows(browser: &mut Browser, selector: &str, text: &str) {
@@ -36,7 +57,7 @@ fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
     shows(&mut browser, "#machines", "beta");
     shows(&mut browser, "[aria-label='approved by alpha']", "beta");
     let tree = Fixture::with(&[("a", "exit 1"), ("b", "exec sleep 600")]);
-    let mut run = own.run_on(&peer, &tree.root());
+    let run = own.run_on(&peer, &tree.root());
     shows(&mut browser, "#runs", "1 unexpected 1 of 2 tests");
     shows(&mut browser, "#machines", "mjsunit for alpha 1 running, 1 done");
     assert_eq!(browser.eval("document.activeElement.className"), "graph", "updates keep the focus");
@@ -50,10 +71,9 @@ fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
     browser.eval("document.querySelector('#pause').focus()");
     browser.press("Enter");
     shows(&mut browser, "#live", "Paused");
-    run.kill().unwrap();
-    run.wait().unwrap();
+    drop(run);
     browser.press("Enter");
-    shows(&mut browser, "#runs", "No machine reports a run");
+    shows(&mut browser, "#runs", "No active runs reported");
 
     assert_eq!(browser.errors(), [""; 0]);
     let origin = format!("http://{}/", own.ports().unwrap().web.unwrap());
@@ -84,14 +104,41 @@ fn the_cookie_goes_to_no_other_port() {
     log_in(&mut browser, &own);
     let thief = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = thief.local_addr().unwrap();
-    let heard = std::thread::spawn(move || {
-        let head = |stream| {
-            let lines = BufReader::new(stream).lines().map_while(Result::ok);
-            lines.take_while(|line| !line.is_empty()).collect::<String>()
-        };
-        thief.incoming().flatten().map(head).find(|head| !head.is_empty()).unwrap()
-    });
+    let heard = serve(thief, "");
     browser.eval(&format!("setTimeout(() => location.assign('http://{address}/'))"));
-    let request = heard.join().unwrap();
+    let request = heard.recv_timeout(Duration::from_secs(60)).unwrap();
     assert!(!request.contains("Cookie") && !request.contains("Referer"), "{request}");
+}
+
+/// Regression: the page inserted the HTML of whoever took the port, which could lead it to a service worker.
+#[test]
+#[ignore = "needs Chromium"]
+fn an_open_tab_ignores_whoever_takes_the_port() {
+    const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n\
+                          data: <p id=clock>forged</p>\n\ndata: <p id=clock>forged</p>\n\n";
+    let Some(mut browser) = Browser::start() else { return };
+    for paused in [false, true] {
+        let own = Machine::with_page("alpha");
+        own.start(&[]);
+        log_in(&mut browser, &own);
+        shows(&mut browser, "#live", "Live");
+        let proof = browser.eval("document.querySelector('#live').dataset.proof");
+        let address = own.ports().unwrap().web.unwrap();
+        if paused {
+            browser.click("#pause");
+        }
+        own.done(&["stop"]);
+        let mut thief = None;
+        until("the port is free", || {
+            thief = TcpListener::bind(address).ok();
+            thief.is_some()
+        });
+        let heard = serve(thief.unwrap(), FORGED);
+        if paused {
+            browser.click("#pause");
+        }
+        shows(&mut browser, "#live", "close this tab");
+        assert!(!browser.text("#clock").contains("forged"));
+        assert!(!heard.try_recv().unwrap().contains(proof.as_str().unwrap()));
+    }
 }

@@ -1,6 +1,6 @@
 //! The actor of the Status port.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -10,7 +10,7 @@ use actix::{
     Recipient, ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::activity::{Activities, Activity};
+use flotilla_messages::port::activity::{ACTIVITY_VERSION, Activities, Activity};
 use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{Load, StatusMessage, WatchMessage};
 use flotilla_messages::wire::Hello;
@@ -30,6 +30,8 @@ use crate::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
 pub struct StatusHandler {
     core: Core,
     watching: Watching,
+    /// The links whose protocol version has [`WatchMessage`].
+    watchable: BTreeSet<LinkId>,
     dialler: StatusDialler,
     trust: Addr<TrustStore>,
     reports: Recipient<LinkReport>,
@@ -172,6 +174,7 @@ impl StatusHandler {
         Self {
             core,
             watching: Watching::default(),
+            watchable: BTreeSet::new(),
             dialler,
             trust,
             reports,
@@ -257,7 +260,9 @@ impl StatusHandler {
     }
 
     fn send_watch(&self, outbox: Vec<(LinkId, WatchMessage)>) {
-        outbox.into_iter().for_each(|(link, message)| self.send(link, StatusMessage::Watch(message)));
+        for (link, message) in outbox.into_iter().filter(|(link, _)| self.watchable.contains(link)) {
+            self.send(link, StatusMessage::Watch(message));
+        }
     }
 
     /// Sends a message. The link limits what waits to be sent, and closes if its peer does not read.
@@ -302,6 +307,9 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
         let input = match news.what {
             LinkEvent::Up(up) => {
                 self.links.insert(link, up.link);
+                if up.version >= ACTIVITY_VERSION {
+                    self.watchable.insert(link);
+                }
                 Input::Up {
                     link,
                     key: up.peer,
@@ -315,6 +323,7 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
             LinkEvent::Recovered => Input::Silence { link, suspected: false },
             LinkEvent::Ended(end) => {
                 self.links.remove(&link);
+                self.watchable.remove(&link);
                 self.watching.forget(link);
                 Input::Ended { link, end }
             }

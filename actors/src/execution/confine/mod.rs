@@ -26,3 +26,4 @@ mod visible;
 pub(super) use confinement::Doing;
 pub use confinement::{ConfineError, Confinement, JobNetwork};
 pub use user::guest_user;
+pub use visible::is_installed;

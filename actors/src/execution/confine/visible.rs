@@ -27,6 +27,12 @@ const DEVICES: [&str; 6] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random"
 /// The directories that are empty and writable in a job's own root.
 pub(super) const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
 
+/// Whether a path without links is in the installed system, which tests can read unless it is
+/// [hidden](Confinement::hide).
+pub fn is_installed(path: &Path) -> bool {
+    INSTALLED.iter().filter_map(|dir| fs::canonicalize(dir).ok()).any(|dir| path.starts_with(dir))
+}
+
 /// What tests may do with a path and everything below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Permission {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_messages::port::activity::Activities;
+use flotilla_messages::port::activity::{ACTIVITY_VERSION, Activities};
 use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Question, TestDuration};
 use flotilla_messages::wire::Hello;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -66,6 +66,9 @@ pub enum AskError {
     /// The daemon refuses; its reason.
     #[error("{0}")]
     Refused(String),
+    /// The daemon's protocol version does not have the question, so it was not sent.
+    #[error("the running peerd is too old for this command; run `peerd restart`, or restart its service")]
+    Outdated,
     /// The daemon sent something other than the answer to the question.
     #[error("unexpected answer from peerd")]
     Other,
@@ -74,6 +77,8 @@ pub enum AskError {
 /// A link to this host's own daemon. Dropping it ends the link and releases the slots that were claimed over it.
 pub struct Client {
     link: Addr<Link<LocalMessage>>,
+    /// The protocol version of the link.
+    version: u16,
     open: Open,
     news: Receiver<LinkEvent<LocalMessage>>,
 }
@@ -123,7 +128,7 @@ impl Client {
         let link = Link::dial(0, address.clone(), Some(own), &tls, Rc::new(settings), owner);
         loop {
             match news.recv().await {
-                Some(LinkEvent::Up(_)) => return Ok(Self { link, open, news }),
+                Some(LinkEvent::Up(up)) => return Ok(Self { link, version: up.version, open, news }),
                 Some(LinkEvent::Ended(end)) => return Err(failed(address, end)),
                 Some(_) => {}
                 None => return Err(failed(address, End::Cut("the link has died".to_owned()))),
@@ -134,8 +139,13 @@ impl Client {
     /// Asks one question and waits for its answer.
     ///
     /// # Errors
-    /// [`AskError`]. After any error except [`AskError::Refused`] the link is unusable.
+    /// [`AskError`]. After any error except [`AskError::Refused`] and [`AskError::Outdated`] the link is unusable.
     pub async fn ask(&mut self, question: Question) -> Result<Answer, AskError> {
+        if self.version < ACTIVITY_VERSION
+            && matches!(question, Question::Activities | Question::InformProgress(_))
+        {
+            return Err(AskError::Outdated);
+        }
         let sent = self.link.send(SendMessage(LocalMessage::Ask(question))).await;
         sent.map_err(|_| AskError::Gone("its link was closed".to_owned()))?
             .map_err(|error| AskError::Gone(error.to_string()))?;
