@@ -71,6 +71,8 @@ pub enum ExecutorEventKind {
     },
     /// The executor's machine has this many job slots. Without this event, the scheduler guesses them from the credit.
     Slots(usize),
+    /// The peer has got files that changed under the run. Comes before it joins.
+    HasChanges,
     /// A test's process is about to be started.
     Started {
         /// The lease that it runs under.

@@ -157,7 +157,7 @@ pub(super) fn open(path: &Path, schema: &Schema, create: bool) -> Result<Option<
                 upgrade(&mut connection, schema).map_err(failed)?;
             }
             // A power failure may lose the last results, but never the file. Data stays in the -wal file until that
-            // reaches 4 MB, or a checkpoint is asked for: who has written nothing should not wait for the disk.
+            // reaches 4 MB, or a checkpoint is asked for: a run that wrote nothing should not wait for the disk.
             connection.pragma_update(None, "synchronous", "normal").map_err(failed)?;
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true).map_err(failed)?;
             Ok(Some(connection))

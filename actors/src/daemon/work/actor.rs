@@ -429,7 +429,9 @@ impl Handler<ExecutorEvent> for WorkSession {
                 Input::Started { lease: lease.0, name }
             }
             // Only proxies emit these events.
-            ExecutorEventKind::Queued { .. } | ExecutorEventKind::Slots(_) => return,
+            ExecutorEventKind::Queued { .. }
+            | ExecutorEventKind::Slots(_)
+            | ExecutorEventKind::HasChanges => return,
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),

@@ -48,6 +48,13 @@ pub struct WatchOptions {
 #[derive(Clone, Debug, Default)]
 pub struct SentChanges(Arc<HashSet<PathBuf>>);
 
+impl SentChanges {
+    /// Whether the scan found all files as the run began with them.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 /// Watches the files of one run. Its methods wait for the disk.
 pub struct InputWatch {
     root: PathBuf,
@@ -200,7 +207,10 @@ impl InputWatch {
     fn input_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
         file.has_changed(since, |what| match self.changes.fetch_add(1, Ordering::Relaxed) {
             ..MOST_NAMED => {
-                self.notice(format!("{} {what} during the run; peers run what was scanned", self.name(file)));
+                self.notice(format!(
+                    "{} {what} during the run; peers that have the scanned content run that",
+                    self.name(file)
+                ));
             }
             MOST_NAMED => self.notice("more inputs have changed; only the verdicts name them".into()),
             _ => {}

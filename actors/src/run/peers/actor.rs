@@ -58,7 +58,7 @@ pub(in crate::run) struct Peers {
     scanned: bool,
     /// The terms of the job for all peers, once the inputs are known.
     job: Option<Rc<JobTerms>>,
-    rescans: rescan::Rescans,
+    rescans: Rescans,
     core: Core,
     /// The latest proxy of each peer, by the peer's number, while the peer has one.
     proxies: BTreeMap<usize, Addr<PeerProxy>>,
@@ -81,6 +81,16 @@ struct PauseOver(usize);
 #[derive(Message)]
 #[rtype(result = "()")]
 struct Scanned(Result<ScannedInputs, String>);
+
+/// The jobs that come from later scans. Each peer is offered the first scan first, since it may have its blobs.
+#[derive(Default)]
+struct Rescans {
+    latest: Option<Rc<JobTerms>>,
+    /// By the number of the peer.
+    offered: BTreeMap<usize, Rc<JobTerms>>,
+    /// The peers that wait for a scan to end.
+    waiting: Vec<usize>,
+}
 
 struct ScannedInputs {
     tree: Tree,
@@ -133,7 +143,7 @@ impl Peers {
             idle_local_executor,
             scanned: false,
             job: None,
-            rescans: rescan::Rescans::default(),
+            rescans: Rescans::default(),
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,

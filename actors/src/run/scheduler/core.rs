@@ -23,6 +23,7 @@ mod rerun;
 mod unable;
 mod unrun;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{CaseId, EventKind, StopReason, Times};
@@ -58,6 +59,8 @@ pub struct Core {
     leases: Leases,
     confirmations: Confirmations,
     reruns: RerunQueue,
+    /// The executors of peers that lack some of the scanned content.
+    with_changes: BTreeSet<ExecutorId>,
     refusals: Refusals,
     absences: Absences,
     strikes: Strikes,
@@ -90,6 +93,7 @@ impl Core {
             leases: Leases::default(),
             confirmations: Confirmations::new(confirm_failures),
             reruns: RerunQueue::default(),
+            with_changes: BTreeSet::new(),
             refusals: Refusals::default(),
             absences: Absences::default(),
             strikes: Strikes::default(),
@@ -268,6 +272,7 @@ impl Core {
                 }
                 self.release_unconfirmable(effects);
             }
+            ExecutorEventKind::HasChanges => drop(self.with_changes.insert(executor)),
             ExecutorEventKind::Slots(slots) => {
                 if let Some(entry) = self.executors.get_mut(executor) {
                     entry.guessed_jobs = slots.max(1);

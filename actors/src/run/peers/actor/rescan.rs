@@ -2,26 +2,15 @@
 //! their verdicts name the changed files. To leave the file out would fail the tests that load it.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::Context;
 use flotilla_messages::packet::WorkPacket;
 
-use super::{Peers, ScannedInputs};
+use super::{Peers, Rescans, ScannedInputs};
 use crate::run::peers::core::Input;
 use crate::run::proxy::JobTerms;
-
-/// The jobs that come from later scans. Each peer is offered the first scan first, since it may have its blobs.
-#[derive(Default)]
-pub(super) struct Rescans {
-    latest: Option<Rc<JobTerms>>,
-    /// By the number of the peer.
-    pub(super) offered: BTreeMap<usize, Rc<JobTerms>>,
-    /// The peers that wait for a scan to end.
-    waiting: Vec<usize>,
-}
 
 impl Peers {
     /// Offers this peer a later scan than its last one.

@@ -1,11 +1,10 @@
-//! Tests that failed on this machine with changed inputs. Peers have the scanned content, so one of them runs the test
+//! Tests that failed with changed inputs. Most peers have the scanned content, so one of them runs the test
 //! once more, and its result takes the place of the failure. The test is not flaky: the two ran different things.
 //!
 //! Such a test waits among the [reruns](super::rerun), so the failure counts after all if no peer gives a result.
 
-use flotilla_messages::Place;
-
 use super::Core;
+use crate::execution::executor::ExecutorId;
 use crate::run::aggregator::Attempt;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::table::Index;
@@ -16,9 +15,8 @@ const MOST_WAITING: usize = 1000;
 impl Core {
     /// Whether a peer should repeat this attempt with the scanned content.
     pub(super) fn needs_scanned(&self, index: Index, attempt: &Attempt) -> bool {
-        let failed_here =
-            attempt.ran_with_changes() && !attempt.as_expected() && attempt.place == Place::Local;
-        failed_here
+        attempt.ran_with_changes()
+            && !attempt.as_expected()
             && attempt.ending.case().is_some()
             && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
             && self.reruns.waiting() < MOST_WAITING
@@ -50,8 +48,13 @@ impl Core {
         }
     }
 
+    /// Whether this executor runs the content that the run began with.
+    pub(super) fn has_scanned(&self, id: ExecutorId) -> bool {
+        !self.executors.is_local(id) && !self.with_changes.contains(&id)
+    }
+
     fn peer_may_run(&self, index: Index) -> bool {
         !self.strikes.is_suspect(index)
-            && self.executors.iter().any(|(_, executor)| !executor.is_local() && executor.credit > 0)
+            && self.executors.iter().any(|(id, executor)| self.has_scanned(id) && executor.credit > 0)
     }
 }

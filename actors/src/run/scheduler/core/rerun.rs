@@ -114,7 +114,7 @@ impl Core {
         }
         let Some(executor) = self.executors.get(id) else { return false };
         if self.reruns.wants_scanned(index) {
-            return !executor.is_local() && !self.strikes.is_suspect(index);
+            return self.has_scanned(id) && !self.strikes.is_suspect(index);
         }
         if self.executors.has_local() {
             return executor.is_local();
