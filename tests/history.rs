@@ -37,7 +37,7 @@ fn the_longest_of_the_last_run_come_first() {
     let tree = tree();
     let first = run(&tree, &["--explain"]);
     assert_eq!(placed(&first), ["a", "b", "c", "d"], "{}", first.all());
-    assert!(first.stdout().contains("no estimate"), "{}", first.all());
+    assert!(!first.stdout().contains("(est. "), "{}", first.all());
     assert_eq!(first.stderr(), "");
     assert!(file(&tree).exists());
     let second = run(&tree, &["--explain"]);

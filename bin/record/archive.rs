@@ -47,9 +47,9 @@ pub fn record_in(mut file: File) -> io::Result<io::Take<File>> {
         Ok(None)
     };
     let found =
-        find().map_err(|error| io::Error::other(format!("the zip file is cut or damaged: {error}")))?;
+        find().map_err(|error| io::Error::other(format!("the zip file is truncated or damaged: {error}")))?;
     let (start, end) =
-        found.ok_or_else(|| io::Error::other("this zip file is not one of 'runner runs export'"))?;
+        found.ok_or_else(|| io::Error::other("this zip file was not written by 'runner runs export'"))?;
     file.seek(SeekFrom::Start(start))?;
     Ok(file.take(end.saturating_sub(start)))
 }

@@ -7,11 +7,14 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     /// The store in this directory is empty.
-    #[error("no run is recorded in {}", .0.display())]
+    #[error("no recorded runs in {}", .0.display())]
     NoRuns(PathBuf),
     /// The store has other runs than the one of this name.
     #[error("there is no run {0}: 'runner runs list' shows the recorded ones")]
     NoSuchRun(String),
+    /// This word names neither a recorded run nor a file.
+    #[error("no such run or file: '{}'; a run is a number from 'runner runs list', last, last~N, an export or an event log", .0.display())]
+    NoSuchFile(PathBuf),
     /// This file or directory cannot be read.
     #[error("cannot read {}: {}", .0.display(), .1)]
     Read(PathBuf, io::Error),
@@ -22,7 +25,7 @@ pub enum RecordError {
     #[error("cannot write {}: {}", .0.display(), .1)]
     Write(PathBuf, io::Error),
     /// The run of this name has not ended.
-    #[error("{0} still goes on: 'runner runs replay --follow' waits for its end")]
+    #[error("{0} is still running: 'runner runs replay --follow' waits for it to finish")]
     Running(String),
     /// Logs are not parts of one run, for this reason.
     #[error("cannot merge: {0}")]

@@ -79,7 +79,7 @@ impl LogLines {
             Ok(_) if self.line.ends_with(b"\n") => {
                 let room = self.room.checked_sub(self.line.len() as u64);
                 self.room =
-                    room.ok_or_else(|| self.invalid(&"the record unpacks to too much for its size"))?;
+                    room.ok_or_else(|| self.invalid(&"the record expands too much when decompressed"))?;
                 Ok(NextLine::Read)
             }
             Ok(_) if self.line.len() == LONGEST_LINE => {
@@ -118,6 +118,6 @@ mod tests {
     #[test]
     fn a_bomb_is_refused() {
         assert_eq!(fault_of(70, b' '), "cannot read bomb: line 1: it is longer than 64 MiB");
-        assert!(fault_of(600, b'\n').ends_with("the record unpacks to too much for its size"));
+        assert!(fault_of(600, b'\n').ends_with("the record expands too much when decompressed"));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{RunStats, TestName};
 
 use super::error::RecordError;
@@ -29,9 +30,10 @@ pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, Record
 /// Adds one run with the tests of all parts to a store, as if they had started together. Returns its number.
 ///
 /// # Errors
-/// A log is damaged or has no end, a shard is missing, a test is in two parts, or the store cannot be written.
+/// A log is damaged or has no end, the parts do not make up one run, or the store cannot be written.
 pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, RecordError> {
     check_shards(&parts)?;
+    check_alike(&parts)?;
     let mut merger = Merger {
         started_us: parts.iter().map(|part| micros(part.started())).min().unwrap_or_default(),
         counts: vec![RunStats::default().into(); parts.len()],
@@ -78,7 +80,7 @@ fn next_of_ended(reader: &mut RunReader) -> Result<Option<EventLine>, RecordErro
 fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
     match next_of_ended(reader)? {
         None if reader.state() == RunState::Cut => {
-            Err(RecordError::Merge(format!("{} was killed, or its log is cut", reader.name())))
+            Err(RecordError::Merge(format!("{} was killed, or its log is truncated", reader.name())))
         }
         line => Ok(line),
     }
@@ -238,4 +240,29 @@ fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
         Some((count, number)) => Err(RecordError::Merge(format!("shard {number} of {count} is missing"))),
         None => Ok(()),
     }
+}
+
+/// Fails unless there are several parts, which tested the same thing: the result is labelled like the first one.
+fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
+    if parts.len() < 2 {
+        return Err(RecordError::Merge(
+            "at least two runs are needed; 'runner runs import' adds a single one".into(),
+        ));
+    }
+    let same = |what: &str, of: &dyn Fn(&RunReader) -> Option<String>| {
+        // A run that could not begin has neither a configuration nor variants.
+        let mut known =
+            parts.iter().filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));
+        let Some((first, wanted)) = known.next() else { return Ok(()) };
+        let Some((other, found)) = known.find(|(_, found)| *found != wanted) else { return Ok(()) };
+        let [wanted, found] = [wanted, found].map(|text| untrusted_text(text, SHORT));
+        Err(RecordError::Merge(format!("the {what} differ: '{wanted}' in {first}, '{found}' in {other}")))
+    };
+    same("commits", &|part| part.info().commit.clone())?;
+    same("configurations", &|part| Some(part.info().configuration.clone()))?;
+    // Whole runs may divide the variants among them; shards divide one list of tests.
+    same("variants", &|part| {
+        part.info().shard.as_ref()?;
+        Some(part.header().builds.first()?.variants.join(","))
+    })
 }

@@ -1,7 +1,7 @@
 //! From lines to events.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -24,7 +24,7 @@ use super::lines::{LogLines, NextLine};
 pub enum RunState {
     /// It goes on, and its log grows.
     Running,
-    /// Its log has no end: it was killed, or the file is cut.
+    /// Its log has no end: it was killed, or the file is truncated.
     Cut,
     /// It has ended.
     Finished,
@@ -54,12 +54,17 @@ pub struct RunReader {
 }
 
 impl RunReader {
-    /// Opens a record, an exported one, or a file of `--events`.
+    /// Opens a record, an exported one, or an event log.
     ///
     /// # Errors
     /// The file cannot be read, or does not begin as a log of a known version.
     pub fn open(path: &Path) -> Result<Self, RecordError> {
-        Self::of_file(path, File::open(path).map_err(RecordError::reading(path))?, None)
+        match File::open(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Err(RecordError::NoSuchFile(path.to_owned()))
+            }
+            file => Self::of_file(path, file.map_err(RecordError::reading(path))?, None),
+        }
     }
 
     /// Reads a log that is not compressed. `path` is for errors.
@@ -174,7 +179,7 @@ impl RunReader {
     /// To be called when there is no further event.
     ///
     /// # Errors
-    /// The run still goes on.
+    /// The run is still running.
     pub fn check_ended(&self) -> Result<(), RecordError> {
         if self.state == RunState::Running { Err(RecordError::Running(self.name())) } else { Ok(()) }
     }
@@ -202,8 +207,8 @@ impl RunReader {
     pub fn missing_end(&mut self) -> Option<Event> {
         let reason = match self.state {
             RunState::Finished => return None,
-            RunState::Running => "it had not ended when its log was read",
-            RunState::Cut => "it was killed, or its log is cut",
+            RunState::Running => "it was still running when its log was read",
+            RunState::Cut => "it was killed, or its log is truncated",
         };
         let RunStatus { at, elapsed, stats, .. } = self.progress.status(self.latest);
         let end = RunEnd::broken(stats, elapsed, reason.into());

@@ -4,10 +4,14 @@ use std::cmp::Reverse;
 
 use serde_json::Value;
 
-use super::form::values::OWN_WORDS;
+use super::form::values::{IDENTITIES, OWN_WORDS};
 
 /// The length in bytes from which a value is replaced wherever it stands. `1` and `true` stand everywhere.
 const SHORTEST: usize = 6;
+/// What the runner puts where it shortens a text.
+const ELLIPSIS: &str = "...";
+/// What may stand between that and the rest of the text.
+const PADDING: [char; 5] = ['"', ' ', '\n', '[', ']'];
 
 /// The values that must be in no line.
 #[derive(Debug, Default)]
@@ -16,9 +20,56 @@ pub struct Secrets(Vec<Secret>);
 #[derive(Debug)]
 struct Secret {
     text: String,
-    /// The text as it looks within a line.
-    escaped: String,
+    /// Its [`ends`] as they look within a line.
+    escaped: [String; 2],
     replacement: String,
+}
+
+/// Returns the first and the last [`SHORTEST`] characters of a text.
+fn ends(text: &str) -> [&str; 2] {
+    let starts = || text.char_indices().map(|(at, _)| at);
+    [
+        &text[..starts().nth(SHORTEST).unwrap_or(text.len())],
+        &text[starts().nth_back(SHORTEST - 1).unwrap_or(0)..],
+    ]
+}
+
+impl Secret {
+    /// Replaces the start of the value before an ellipsis, and its end after one. Elsewhere they are left alone: many
+    /// paths begin like the value of `LD_LIBRARY_PATH`.
+    fn hide_remains(&self, text: &str) -> String {
+        let [head, tail] = ends(&self.text);
+        let starts: Vec<&str> = self
+            .text
+            .rmatch_indices("")
+            .map(|(at, _)| &self.text[..at])
+            .take_while(|part| part.len() >= head.len())
+            .collect();
+        let rests: Vec<&str> = self
+            .text
+            .match_indices("")
+            .map(|(at, _)| &self.text[at..])
+            .take_while(|part| part.len() >= tail.len())
+            .collect();
+        let mut pieces: Vec<String> = text.split(ELLIPSIS).map(String::from).collect();
+        for after in 1..pieces.len() {
+            let before = pieces[after - 1].trim_end_matches(PADDING);
+            if before.contains(head)
+                && let Some(part) = starts.iter().find(|part| before.ends_with(**part))
+            {
+                let range = before.len() - part.len()..before.len();
+                pieces[after - 1].replace_range(range, &self.replacement);
+            }
+            let rest = pieces[after].trim_start_matches(PADDING);
+            if rest.contains(tail)
+                && let Some(part) = rests.iter().find(|part| rest.starts_with(**part))
+            {
+                let start = pieces[after].len() - rest.len();
+                pieces[after].replace_range(start..start + part.len(), &self.replacement);
+            }
+        }
+        pieces.join(ELLIPSIS)
+    }
 }
 
 impl Secrets {
@@ -39,10 +90,37 @@ impl Secrets {
         self.0.sort_by_key(|secret| Reverse(secret.text.len()));
     }
 
+    /// Drops the values that only list these variants. The log names them anyway, and `runner why` reads them from its
+    /// command line.
+    #[must_use]
+    pub fn without(mut self, variants: &[String]) -> Self {
+        self.0.retain(|secret| {
+            !secret.text.split(',').all(|part| variants.iter().any(|variant| variant == part))
+        });
+        self
+    }
+
+    /// Returns a text without the values, even those that were shortened with it.
+    pub fn redact(&self, text: &str) -> String {
+        let text = self
+            .0
+            .iter()
+            .fold(text.to_owned(), |text, secret| text.replace(&secret.text, &secret.replacement));
+        if !text.contains(ELLIPSIS) {
+            return text;
+        }
+        // What is left of `NAME=value` may lack the name.
+        let values = self.0.iter().filter(|secret| secret.replacement.starts_with('$'));
+        values.fold(text, |text, secret| secret.hide_remains(&text))
+    }
+
     fn push(&mut self, text: String, replacement: String) {
         if self.0.iter().all(|known| known.text != text) {
-            let quoted = Value::from(text.as_str()).to_string();
-            self.0.push(Secret { escaped: quoted[1..quoted.len() - 1].to_owned(), text, replacement });
+            let escaped = ends(&text).map(|end| {
+                let quoted = Value::from(end).to_string();
+                quoted[1..quoted.len() - 1].to_owned()
+            });
+            self.0.push(Secret { escaped, text, replacement });
         }
     }
 
@@ -52,7 +130,7 @@ impl Secrets {
             return;
         }
         let line = String::from_utf8_lossy(&lines[start..]);
-        if self.0.iter().any(|secret| line.contains(&secret.escaped)) {
+        if self.0.iter().flat_map(|secret| &secret.escaped).any(|end| line.contains(end)) {
             let mut value = serde_json::from_str(&line).unwrap_or_default();
             self.hide_in(&mut value);
             lines.truncate(start);
@@ -62,15 +140,25 @@ impl Secrets {
 
     fn hide_in(&self, value: &mut Value) {
         match value {
-            Value::String(text) => {
-                for secret in &self.0 {
-                    *text = text.replace(&secret.text, &secret.replacement);
-                }
-            }
+            Value::String(text) => *text = self.redact(text),
             Value::Array(items) => items.iter_mut().for_each(|item| self.hide_in(item)),
             Value::Object(fields) => {
-                let fields = fields.iter_mut().filter(|(name, _)| !OWN_WORDS.contains(&name.as_str()));
-                fields.for_each(|(_, field)| self.hide_in(field));
+                // A truncated output has its two parts in two fields, without an ellipsis.
+                let is_truncated = fields.contains_key("cut_bytes");
+                for (name, field) in fields {
+                    match (name.as_str(), field) {
+                        (name, _) if OWN_WORDS.contains(&name) || IDENTITIES.contains(&name) => {}
+                        ("text", Value::String(text)) if is_truncated => {
+                            let marked = self.redact(&format!("{text}{ELLIPSIS}"));
+                            *text = marked.strip_suffix(ELLIPSIS).unwrap_or(&marked).into();
+                        }
+                        ("tail", Value::String(text)) => {
+                            let marked = self.redact(&format!("{ELLIPSIS}{text}"));
+                            *text = marked.strip_prefix(ELLIPSIS).unwrap_or(&marked).into();
+                        }
+                        (_, field) => self.hide_in(field),
+                    }
+                }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
@@ -96,6 +184,12 @@ mod tests {
         let line = json!(["+it's \"one\"\n+second", r#"'it'\''s "one"'"#, r#"is "it's \"one\"""#]);
         let wanted = json!(["+${KEY}\n+${KEY}", "'${KEY}'", "is \"${KEY}\""]);
         assert_eq!(hidden("it's \"one\"\nsecond\n", &line), wanted);
+    }
+
+    #[test]
+    fn what_is_left_of_a_shortened_value_is_replaced() {
+        let line = |start: &str, end: &str| json!([format!("is \"{start}\"..."), format!("{start}\n... 9 bytes cut ...\n{end}!"), {"text": start, "cut_bytes": 9, "tail": end}, "/home/mé/test ..."]);
+        assert_eq!(hidden("/home/mé/secret/lib", &line("/home/mé/se", "ret/lib")), line("${KEY}", "${KEY}"));
     }
 
     #[test]

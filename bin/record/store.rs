@@ -70,6 +70,11 @@ impl RecordStore {
         Self { dir: history.with_extension("runs") }
     }
 
+    /// Returns the file of the history that it is beside.
+    pub fn history(&self) -> PathBuf {
+        self.dir.with_extension("sqlite")
+    }
+
     /// Returns the path of a run's record.
     pub fn path(&self, number: u64) -> PathBuf {
         self.dir.join(format!("{number}{SUFFIX}"))
@@ -85,9 +90,8 @@ impl RecordStore {
             entries => entries.map_err(RecordError::reading(&self.dir))?,
         };
         let number = |entry: fs::DirEntry| {
-            let number: u32 = entry.file_name().to_str()?.strip_suffix(SUFFIX)?.parse().ok()?;
-            (entry.file_type().ok()?.is_file() && entry.path() == self.path(number.into()))
-                .then_some(number.into())
+            let number: u64 = entry.file_name().to_str()?.strip_suffix(SUFFIX)?.parse().ok()?;
+            (entry.file_type().ok()?.is_file() && entry.path() == self.path(number)).then_some(number)
         };
         let mut numbers: Vec<u64> = entries.flatten().filter_map(number).collect();
         numbers.sort_unstable();
@@ -140,15 +144,18 @@ impl RecordStore {
     /// # Errors
     /// The directory cannot be written, or was planted in a build.
     pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
-        let mut number = self.numbers()?.last().map_or(1, |last| last + 1);
+        let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
             self.dir.parent().map_or(Ok(()), fs::create_dir_all)?;
             DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
             loop {
+                let exhausted =
+                    || io::Error::other(format!("no run number is left: remove {number}{SUFFIX}"));
+                number = number.checked_add(1).ok_or_else(exhausted)?;
                 let path = self.path(number);
                 match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
                     // Another run has just taken it.
-                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
+                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                     file => {
                         return RecordFile::new(number, path, file?, is_own)
                             .inspect_err(|_| self.remove(number));

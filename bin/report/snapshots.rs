@@ -185,7 +185,7 @@ fn why() {
     }
     let test = AskedTest { path: "mjsunit/passes-there".into(), variation: None };
     let [(earlier, _), (mut results, machines)] = ["1", "2"].map(|run| {
-        let mut search = Search(TestSearch::new(&test, run, None));
+        let mut search = Search(TestSearch::new(&test, run, None, Default::default()));
         play(&mut search, StopReason::Interrupted);
         search.0.finish()
     });

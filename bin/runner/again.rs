@@ -1,6 +1,6 @@
 //! `--rerun-failed` and `--until-fail`: running only what failed, and running until something fails.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::{
     CaseId, Cases, Entry, EventKind, SkippedTest, TestCase, TestName, Unrunnable, history_key,
 };
+use flotilla_suites::Products;
 
 use crate::record::RunReader;
 use crate::report::Console;
@@ -50,15 +51,15 @@ impl Cases for SelectedCases {
 }
 
 /// Returns those of these tests that failed, were flaky or did not run the last time, and says how many there are; `None`
-/// if there are none. If the cases are all tests (`is_whole`), failed tests that are no longer among them are named.
-pub fn only_last(cases: Arc<dyn Cases>, last: &LastRun, is_whole: bool) -> Option<Arc<dyn Cases>> {
+/// if there are none. If the cases are all tests of a tree (`whole`), failed tests that are not among them are named.
+pub fn only_last(cases: Arc<dyn Cases>, last: &LastRun, whole: Option<&Products>) -> Option<Arc<dyn Cases>> {
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
-    if is_whole {
-        let missing = last.failed.iter().filter(|id| !is_present(id)).map(|id| Name::of(id).path);
-        for name in missing.collect::<BTreeSet<_>>() {
-            notice!("runner: warning: {name} failed last time, but is no longer among the tests");
-        }
+    if let Some(tree) = whole {
+        warn_of_missing(
+            last.failed.iter().filter(|id| !is_present(id)).map(|id| Name::of(id)).collect(),
+            tree,
+        );
     }
     let count = |ids: &[String]| ids.iter().filter(is_present).count();
     Console::monochrome().line(&rerunning(count(&last.failed), count(&last.unrun))?);
@@ -67,22 +68,73 @@ pub fn only_last(cases: Arc<dyn Cases>, last: &LastRun, is_whole: bool) -> Optio
     Some(Arc::new(SelectedCases { cases, runs: Box::new(runs) }))
 }
 
+/// Says why these failed tests do not run again.
+fn warn_of_missing(missing: Vec<Name<'_>>, tree: &Products) {
+    if missing.is_empty() {
+        return;
+    }
+    let paths: HashSet<String> = tree.trees().flat_map(|tree| tree.selected_names()).collect();
+    let selected = tree.descriptions().into_iter().next().map(|one| one.variants).unwrap_or_default();
+    let (unselected, gone): (Vec<_>, Vec<_>) = missing.into_iter().partition(|name| {
+        paths.contains(name.path) && !name.variant.is_empty() && !selected.contains(&name.plain_variant())
+    });
+    for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
+        notice!("runner: warning: {path} failed last time, but is no longer among the tests");
+    }
+    let needed: BTreeSet<String> = unselected.iter().map(Name::plain_variant).collect();
+    let all = selected.into_iter().chain(needed).collect::<Vec<_>>().join(",");
+    for name in unselected {
+        notice!(
+            "runner: warning: {} ({}) failed last time, but its variant is not selected: add --variants {all}",
+            name.path,
+            name.variation()
+        );
+    }
+}
+
+/// Gives the tests of a recorded run the ids that they have in this tree: an id depends on which variants are selected.
+/// Those of the history stay as they are, since only a result under the same id clears a failure there.
+pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
+    if !last.is_recorded {
+        return last.clone();
+    }
+    let ids: Vec<String> = tree.listing().filter_map(|listed| tree.stable_id(listed.id)).collect();
+    let exact: HashSet<&String> = ids.iter().collect();
+    let by_name: BTreeMap<Name<'_>, &String> = ids.iter().map(|id| (Name::of(id), id)).collect();
+    let current = |id: &String| {
+        exact.get(id).or_else(|| by_name.get(&Name::of(id))).map_or_else(|| id.clone(), |id| (*id).clone())
+    };
+    let was_under_way = |id: &&String| {
+        let name = Name::of(id);
+        last.unfinished.contains(&(name.path.to_owned(), name.plain_variant()))
+    };
+    let failed: BTreeSet<String> = last.failed.iter().map(current).collect();
+    let unrun: BTreeSet<String> =
+        last.unrun.iter().chain(ids.iter().filter(was_under_way)).map(current).collect();
+    LastRun { unrun: Vec::from_iter(&unrun - &failed), failed: Vec::from_iter(failed), ..LastRun::default() }
+}
+
 /// Returns the tests that failed, were flaky or did not run in a recorded run.
 ///
 /// # Errors
-/// The log cannot be read, the run still goes on, or it would wrongly seem to have left nothing to do.
+/// The log cannot be read, the run is still running, or it would wrongly seem to have left nothing to do.
 pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
     let cases = reader.cases();
     // Tests that ran several times have one identity.
     let (mut failed, mut unrun, mut names_all) = (BTreeSet::new(), BTreeSet::new(), false);
+    let mut under_way = BTreeSet::new();
     for event in reader.by_ref() {
         match event?.kind {
-            EventKind::Finished(report) | EventKind::Rerun(report)
-                if !report.as_expected || report.flaky() =>
-            {
-                failed.insert(report.id);
+            EventKind::Placed(placement) => under_way.extend([placement.test]),
+            EventKind::Started { test, .. } => under_way.extend([test]),
+            EventKind::Finished(report) | EventKind::Rerun(report) => {
+                under_way.remove(&report.test);
+                if !report.as_expected || report.flaky() {
+                    failed.insert(report.id);
+                }
             }
             EventKind::RunFinished(end) => {
+                under_way.retain(|test| cases.stable_id(*test).is_none());
                 unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
                 names_all = end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
             }
@@ -90,8 +142,14 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
         }
     }
     reader.check_ended()?;
-    let last =
-        LastRun { unrun: unrun.difference(&failed).cloned().collect(), failed: Vec::from_iter(failed) };
+    let unfinished =
+        under_way.into_iter().map(|test| cases.name(test)).map(|name| (name.path(), name.variant));
+    let last = LastRun {
+        unrun: Vec::from_iter(unrun),
+        failed: Vec::from_iter(failed),
+        unfinished: unfinished.collect(),
+        is_recorded: true,
+    };
     if !names_all {
         if last.is_empty() {
             return Err(AppError::UnknownRest(reader.name()));

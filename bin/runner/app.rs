@@ -21,7 +21,7 @@ use crate::runner::left_out::{self, LeftOut};
 use crate::runner::opening::{self, describe, open, options_of_run, root};
 use crate::runner::overview::Asked;
 use crate::runner::printed_names::PrintedNames;
-use crate::runner::recording::EventLogs;
+use crate::runner::recording::{EventLogs, check_events};
 use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
@@ -83,7 +83,11 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     if let Some(path) = settings.write_expectations.as_ref().filter(|path| !may_be_plain_list(path)) {
         return Err(AppError::NoListName(path.clone()));
     }
-    let unstarted = Unstarted::new(&settings, &cli.control, &root, logs.clone());
+    if let Some(path) = &cli.control.events {
+        check_events(path, &left_out::test_root(&root, &settings))
+            .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
+    }
+    let unstarted = Unstarted::new(&settings, &cli.control, &cli.builds, &root, logs.clone());
     let interrupted = unstarted.clone();
     let signals = SignalWatch::start(move |reason| interrupted.interrupted(reason))?;
     let run = Purpose::Run(signals.clone(), logs);
@@ -293,15 +297,16 @@ fn once(
         left_out::needs_data(&lacking, cli.lists())?;
         left_out::skipped_by_name(&tree);
     }
+    let rerun = rerun.map(|last| again::in_tree(last, &tree));
     if matches!(purpose, Purpose::Look) {
-        let keys = rerun.map(LastRun::keys);
+        let keys = rerun.as_ref().map(LastRun::keys);
         let selected = list::Selected { keys: keys.as_ref(), names: &printed_names };
         return look(cli, &tree, selected).map(|()| 0).map_err(AppError::List);
     }
     let mut cases = in_named_variants(&tree, printed_names);
-    if let Some(last) = rerun {
+    if let Some(last) = &rerun {
         let is_whole = cli.tests.is_empty() && options.shard.is_none() && !cli.choosing.narrows();
-        cases = again::only_last(cases, last, is_whole).ok_or(OpenError::NothingFailed)?;
+        cases = again::only_last(cases, last, is_whole.then_some(&*tree)).ok_or(OpenError::NothingFailed)?;
     }
     check_runnable(cli, &tree)?;
     let (signals, logs) = match purpose {

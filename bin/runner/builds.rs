@@ -16,7 +16,7 @@ const CONFIG: &str = "v8_build_config.json";
 
 options! {
     /// Options that choose builds, besides `--outdir`, `--arch` and `--mode`.
-    #[derive(Debug, Default, Args)]
+    #[derive(Clone, Debug, Default, Args)]
     #[command(next_help_heading = "Tree and engine")]
     pub struct Builds {
         /// Architectures with modes, separated by commas, such as x64.release,ia32.debug.

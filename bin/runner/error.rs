@@ -53,6 +53,8 @@ pub enum AppError {
         .0.display()
     )]
     NoListName(PathBuf),
+    #[error("will not write to '{}': {}", .0.display(), .1)]
+    WrongOutput(PathBuf, &'static str),
     #[error("--conformance works only in a checkout of test262 itself")]
     NoConformance,
     #[error("invalid shard {run} of {count} ({from})")]

@@ -16,6 +16,7 @@ use flotilla_messages::{Cases, RunEnd, history_key};
 use flotilla_suites::{Description, Products, Repeats};
 
 use crate::record::RecordStore;
+use crate::runner::recording::secrets;
 use crate::runner::settings::Settings;
 use crate::runner::test_id::Name;
 
@@ -121,23 +122,28 @@ fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
 }
 
 /// The tests that `--rerun-failed` runs, by their stable ids.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct LastRun {
     /// The tests that failed or were flaky when they last ran.
     pub failed: Vec<String>,
     /// The other tests that a run ended too early for, and that have not run since.
     pub unrun: Vec<String>,
+    /// The path and variant of each test that was under way when its run was killed: the log has no ids for them.
+    pub unfinished: BTreeSet<(String, String)>,
+    /// Whether this comes from a record, and not from the history.
+    pub is_recorded: bool,
 }
 
 impl LastRun {
     /// True if all tests ran and none failed.
     pub fn is_empty(&self) -> bool {
-        self.failed.is_empty() && self.unrun.is_empty()
+        self.failed.is_empty() && self.unrun.is_empty() && self.unfinished.is_empty()
     }
 
     /// The full names (`suite/name`) of all tests, each once.
     pub fn names(&self) -> Vec<String> {
-        let names: BTreeSet<&str> = self.all().map(|id| Name::of(id).path).collect();
+        let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
+        let names: BTreeSet<&str> = self.all().map(|id| Name::of(id).path).chain(unfinished).collect();
         names.into_iter().map(String::from).collect()
     }
 
@@ -167,7 +173,7 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
     let mut unrun = reader.unrun(configuration)?;
     let known: HashSet<&String> = failed.iter().collect();
     unrun.retain(|id| !known.contains(id));
-    Ok((any || !unrun.is_empty()).then_some(LastRun { failed, unrun }))
+    Ok((any || !unrun.is_empty()).then_some(LastRun { failed, unrun, ..LastRun::default() }))
 }
 
 /// The configurations that have a history in this file.
@@ -249,7 +255,9 @@ pub fn configuration(descriptions: &[Description], settings: &Settings) -> Strin
     let switches = switches.into_iter().filter_map(|(on, name)| on.then_some(name.to_owned()));
     let prefix = settings.command_prefix.iter().filter(|prefix| !prefix.is_empty());
     let prefix = prefix.map(|prefix| format!("--command-prefix={prefix}"));
-    for word in switches.chain(prefix).chain(settings.extra_flags.iter().cloned()) {
+    let secrets = secrets(settings);
+    let typed = prefix.chain(settings.extra_flags.iter().cloned()).map(|word| secrets.redact(&word));
+    for word in switches.chain(typed) {
         text.push(' ');
         text.push_str(&word);
     }

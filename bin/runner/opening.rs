@@ -19,6 +19,7 @@ use crate::runner::cli::Cli;
 use crate::runner::config::BUILTIN;
 use crate::runner::environment;
 use crate::runner::error::AppError;
+use crate::runner::history;
 use crate::runner::list_commands::ListCommands;
 use crate::runner::owners;
 use crate::runner::settings::{self, Settings};
@@ -172,6 +173,16 @@ pub fn random_seed() -> i32 {
 /// Describes each build, without reading any suite.
 pub fn describe(choices: &[Choice], options: &Options) -> Result<Vec<Description>, AppError> {
     choices.iter().map(|choice| Ok(Description::of(choice.apply(options))?)).collect()
+}
+
+/// Returns the history's file for the chosen builds, without opening any suite.
+pub fn history_file(
+    builds: &builds::Builds,
+    settings: &Settings,
+    root: &Path,
+) -> Result<Option<PathBuf>, AppError> {
+    let descriptions = describe(&builds.choose(settings, root)?, &options(root, settings, Vec::new()))?;
+    Ok(history::place(&descriptions, root))
 }
 
 /// Opens the tree for each build.

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_messages::{CaseId, Cases};
-use flotilla_suites::{Labels, Products};
+use flotilla_suites::{Labels, Products, has_suite};
 
 use crate::record::{
-    Encoder, LogEnd, LogWriter, Omissions, RecordStore, RunFacts, RunInfo, Secrets, text_of,
+    Encoder, LogEnd, LogWriter, Omissions, RecordStore, RunFacts, RunInfo, RunReader, Secrets, text_of,
 };
 use crate::report::{FailedFiles, ReportError, ReportFiles};
 use crate::runner::commit::checked_out;
@@ -86,7 +86,25 @@ impl EventLogs {
     }
 }
 
-/// The log of a run that goes on.
+/// Checks the value of `--events`, given the directory of the suites: if FILE is forgotten, one of TESTS takes its place.
+///
+/// # Errors
+/// Why the log must not go there.
+pub fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
+    // `/dev/stderr` may lead to a file that is being appended to.
+    let is_stream =
+        ["-", "/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|name| path.starts_with(name));
+    let has_content = !is_stream && path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
+    if has_content && !File::open(path).is_ok_and(|file| RunReader::new(path, Box::new(file)).is_ok()) {
+        return Err("--events only overwrites event logs; name another file, or remove it first");
+    }
+    match path.to_str().is_some_and(|name| !name.contains('/') && has_suite(suites, name)) {
+        true => Err("it is a suite, and --events needs a file name"),
+        false => Ok(()),
+    }
+}
+
+/// The log of a run in progress.
 #[derive(Default)]
 pub struct Recording {
     /// Its writer, unless it would go nowhere.
@@ -110,13 +128,13 @@ impl Recording {
             store.prune(*number);
         }
         let Some(LogEnd { record, events }) = end else {
-            notice!("runner: the event log was not written to its end");
+            notice!("runner: the event log is incomplete");
             return !self.has_events;
         };
         if let Some(error) = record {
             self.record_fault = Some(format!("the record of this run is incomplete: {error}"));
         }
-        events.inspect(|error| notice!("runner: cannot write the file of --events: {error}")).is_none()
+        events.inspect(|error| notice!("runner: cannot write the event log: {error}")).is_none()
     }
 }
 

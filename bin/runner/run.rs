@@ -181,7 +181,8 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
         failed_files: context.failed_files.clone(),
         is_lacking: run.is_lacking,
     };
-    Encoder { info, facts: Box::new(facts), secrets: recording::secrets(settings) }
+    let variants: Vec<String> = tree.descriptions().into_iter().flat_map(|one| one.variants).collect();
+    Encoder { info, facts: Box::new(facts), secrets: recording::secrets(settings).without(&variants) }
 }
 
 /// Looks for peers, and exchanges durations with this machine's daemon.

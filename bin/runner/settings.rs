@@ -253,7 +253,7 @@ options! {
         [harmless] #[arg(long, help_heading = "Output")]
         pub no_input_handler: bool,
 
-        /// Print where each test runs, why, and what its time goes into, as 'runner why' does later.
+        /// Print where each test runs, why, and where the time goes, as 'runner why' does later.
         /// Without --progress, the style is plain.
         [harmless] #[arg(long, help_heading = "Output")]
         pub explain: bool,

@@ -22,6 +22,12 @@ impl<'a> Name<'a> {
         Self { path, variant, more }
     }
 
+    /// The variant as `--variants` names it, without the marks of test262's subtests.
+    pub fn plain_variant(&self) -> String {
+        let is_name = |part: &&str| *part != "strict" && part.parse::<u32>().is_err();
+        self.variant.split('-').take_while(is_name).collect::<Vec<_>>().join("-")
+    }
+
     /// The part of the printed name in brackets, such as `stress` or `default, strict`, as far as the identity has it.
     pub fn variation(&self) -> String {
         match self.variant.strip_suffix("-strict") {

@@ -1,5 +1,5 @@
 //! The reports of a run that ends before its first test starts: by a signal while tests are listed, or because something
-//! cannot be read. Otherwise, the files of an earlier run would pass for those of this one.
+//! cannot be read. Otherwise, the files and the record of an earlier run would pass for those of this one.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,10 +11,12 @@ use flotilla_messages::{
 };
 use flotilla_suites::Repeats;
 
-use crate::record::{Encoder, LogWriter, RunFacts};
+use crate::record::{Encoder, LogWriter, RecordStore, RunFacts};
 use crate::report::{Context, FailedFiles, ReportFiles, Reported, ShownOutput};
+use crate::runner::builds::Builds;
 use crate::runner::control::Control;
 use crate::runner::error::AppError;
+use crate::runner::opening;
 use crate::runner::recording::{self, EventLogs, Recording};
 use crate::runner::reporters;
 use crate::runner::run::{self, LOST_REPORT};
@@ -25,6 +27,7 @@ use crate::runner::settings::Settings;
 pub struct Unstarted {
     settings: Settings,
     control: Control,
+    builds: Builds,
     root: PathBuf,
     logs: EventLogs,
     begun: Instant,
@@ -32,10 +35,17 @@ pub struct Unstarted {
 
 impl Unstarted {
     /// Prepares for a run of this tree that begins now.
-    pub fn new(settings: &Settings, control: &Control, root: &Path, logs: EventLogs) -> Self {
+    pub fn new(
+        settings: &Settings,
+        control: &Control,
+        builds: &Builds,
+        root: &Path,
+        logs: EventLogs,
+    ) -> Self {
         Self {
             settings: settings.clone(),
             control: control.clone(),
+            builds: builds.clone(),
             root: root.to_owned(),
             logs,
             begun: Instant::now(),
@@ -67,6 +77,14 @@ impl Unstarted {
             timeout_fails: false,
         };
         RunEnd { cause, ..RunEnd::of(summary) }
+    }
+
+    /// Returns where the run is recorded, if its build can be found.
+    fn store(&self) -> Option<RecordStore> {
+        if self.settings.no_history || self.settings.no_record {
+            return None;
+        }
+        Some(RecordStore::beside(&opening::history_file(&self.builds, &self.settings, &self.root).ok()??))
     }
 
     /// Returns whether all reports were written.
@@ -101,8 +119,8 @@ impl Unstarted {
             facts: Box::new(NoCases),
             secrets: recording::secrets(&self.settings),
         };
-        let recording =
-            logs.map_or_else(|| Ok(Recording::default()), |logs| logs.start(None, &mut files, &encoder));
+        let recording = logs
+            .map_or_else(|| Ok(Recording::default()), |logs| logs.start(self.store(), &mut files, &encoder));
         let recording = recording.inspect_err(|error| notice!("runner: {error}"));
         reporters.extend(recording.iter().flat_map(|recording| &recording.writer).map(LogWriter::reporter));
         let kinds = [EventKind::RunStarted(Box::default()), EventKind::RunFinished(Box::new(end.clone()))];

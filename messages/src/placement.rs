@@ -126,6 +126,7 @@ impl fmt::Display for Place {
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Next { expected: None } => f.write_str("next in the queue"),
             Self::Next { expected } => write!(f, "longest of the remaining tests ({})", Expected(*expected)),
             Self::Share { expected } => {
                 write!(f, "its share of the remaining tests ({})", Expected(*expected))

@@ -12,8 +12,8 @@ use crate::support::{Fixture, json};
 fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
     let tree = mixed();
     runner(&tree, "--no-record mjsunit/passes", 0);
-    says(&runner(&tree, "runs list", 0), "No run is recorded.");
-    says(&runner(&tree, "runs replay", 2), "no run is recorded in ");
+    says(&runner(&tree, "runs list", 0), "No recorded runs.");
+    says(&runner(&tree, "runs replay", 2), "no recorded runs in ");
     runner(&tree, "mjsunit/passes", 0);
     let store = RecordStore::beside(&tree.path("out/.flotilla/history.sqlite"));
     for number in 2..=20 {
@@ -35,12 +35,13 @@ fn the_list_says_when_what_where_and_how() {
     let log = include_str!("logs/1.0.ndjson");
     tree.file("whole", log);
     tree.file("cut", log.split_inclusive('\n').take(12).collect::<String>());
-    for words in ["runs import whole", "runs import cut", "runs merge 1"] {
+    tree.file("other", log.replace("mjsunit", "webkit"));
+    for words in ["runs import whole", "runs import cut", "runs merge 1 other"] {
         runner(&tree, words, 0);
     }
     insta::assert_snapshot!(
         "list",
-        ended(command(&tree, "runs list").env("TZ", "UTC").spawn().unwrap(), 0).stdout()
+        ended(command(&tree, "runs list").env("TZ", "JST-9").spawn().unwrap(), 0).stdout()
     );
 }
 
@@ -105,4 +106,33 @@ fn one_file_has_the_whole_history() {
     });
     fresh.file(file, fs::read(tree.path(file)).unwrap());
     says(&runner(&fresh, "--rerun-failed --list", 0), "mjsunit/fails");
+}
+
+#[test]
+fn a_run_that_cannot_begin_is_the_last_run() {
+    let tree = mixed();
+    runner(&tree, "mjsunit/passes", 0);
+    runner(&tree, "mjsunit/passes --shell /nope", 5);
+    says(&runner(&tree, "runs replay --junitout=xml", 5), "replaying run 2 of 20");
+    assert!(text(&tree, "xml").contains("/nope"));
+}
+
+#[test]
+fn shards_of_different_runs_are_not_merged() {
+    let tree = mixed();
+    let shard = |commit: &str, words: &str| {
+        tree.file(".git/HEAD", commit.repeat(40));
+        command(&tree, &format!("--shard-count=2 --shard-run={words}")).output().unwrap();
+    };
+    shard("a", "1 --no-variants");
+    for (commit, words, what) in [
+        ("b", "2 --no-variants", "commits"),
+        ("a", "2 --no-variants --extra-flags=--x", "configurations"),
+        ("a", "2 --variants=default,stress", "variants"),
+    ] {
+        shard(commit, words);
+        says(&runner(&tree, "runs merge 1 last", 2), &format!("the {what} differ"));
+    }
+    runner(&tree, "mjsunit/passes", 0);
+    says(&runner(&tree, "runs merge last", 2), "at least two runs");
 }

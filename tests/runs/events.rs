@@ -44,7 +44,7 @@ fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_record() {
 
     let mut gone = start();
     drop(gone.stdout.take());
-    says(&ended(gone, 5), "cannot write the file of --events: Broken pipe");
+    says(&ended(gone, 5), "cannot write the event log: Broken pipe");
     assert_eq!(listed(&tree)[1]["counts"]["passed"], 1);
 }
 
@@ -53,7 +53,7 @@ fn a_run_that_cannot_begin_or_breaks_off_has_one_whole_log() {
     let (unreadable, no_host) = (mixed(), crate::support::test262::checkout());
     unreadable.status("[[");
     for (tree, words) in [(unreadable, ""), (no_host, "--shell=/bin/false --host=qjs")] {
-        tree.file("log", "of an earlier run");
+        tree.file("log", include_str!("logs/1.0.ndjson"));
         runner(&tree, &format!("--events=log {words}"), 5);
         assert_eq!(lines(&text(&tree, "log")).last().unwrap()["stopped"]["cause"], "broken");
         assert_eq!(runner(&tree, "runs replay log", 5).stderr(), "");
@@ -69,6 +69,10 @@ fn values_of_variables_are_in_no_event_record_or_log() {
     let ran = ended(command(&tree, words).envs(variables).spawn().unwrap(), 1);
     for log in [text(&tree, "log"), record(&tree), ran.stderr()] {
         assert!(!log.contains("hush"), "{log}");
+    }
+    for file in ["history.sqlite", "history.sqlite-wal"] {
+        let bytes = std::fs::read(tree.path(&format!("out/.flotilla/{file}"))).unwrap_or_default();
+        assert!(!String::from_utf8_lossy(&bytes).contains("hush"), "{file}");
     }
     assert!(record(&tree).contains("\"OTHER\""));
     let hidden = ran.stdout().replace("hush-1", "${TOKEN}").replace("hush-2", "${TYPED}");
@@ -89,4 +93,43 @@ fn logs_of_older_and_newer_versions_are_read() {
     insta::assert_snapshot!("new_log", new.stdout());
     tree.file("next", "{\"format\":{\"major\":2,\"minor\":1}}\n");
     says(&runner(&tree, "runs replay next", 2), "its format is 2.1, and this runner reads only 1.x");
+}
+
+#[test]
+fn a_value_is_hidden_where_the_runner_shortens_it() {
+    let tree = Fixture::new();
+    tree.file("test/message/message.status", "[]");
+    tree.file("test/message/tells.js", "echo \"Bearer $TOKEN\"");
+    tree.file("test/message/tells.out", "nothing\n");
+    for (parts, more) in [(20, ""), (200, ""), (200, "--max-output=400")] {
+        let token: String = (0..parts).map(|part| format!("hush{part}.")).collect();
+        let mut run = command(&tree, &format!("--no-variants --events=log --env TOKEN message {more}"));
+        ended(run.env("TOKEN", token).spawn().unwrap(), 1);
+        let log = text(&tree, "log");
+        assert!(log.contains("Bearer ${TOKEN}") && !log.contains("hush"), "{log}");
+    }
+}
+
+#[test]
+fn names_and_variants_are_not_redacted() {
+    let tree = Fixture::with(&[("broken", "exit 1")]);
+    let mut run = command(&tree, "--env VARIANT --env NAME --variants default,stress");
+    ended(run.envs([("VARIANT", "stress"), ("NAME", "broken")]).spawn().unwrap(), 1);
+    says(&runner(&tree, "why mjsunit/broken", 0), "--variants default,stress, as in the run");
+    says(&runner(&tree, "--rerun-failed 1 --variants default,stress", 1), "Rerunning 2 tests");
+    let one = runner(&tree, "--rerun-failed 1 --variants default", 1);
+    says(&one, "Rerunning 1 test");
+    says(
+        &one,
+        "broken (stress) failed last time, but its variant is not selected: add --variants default,stress",
+    );
+}
+
+#[test]
+fn a_test_or_a_suite_is_not_mistaken_for_the_log() {
+    let tree = mixed();
+    let source = text(&tree, "test/mjsunit/passes.js");
+    says(&runner(&tree, "--events test/mjsunit/passes.js", 2), "only overwrites event logs");
+    says(&runner(&tree, "--events mjsunit", 2), "it is a suite");
+    assert_eq!(text(&tree, "test/mjsunit/passes.js"), source);
 }

@@ -24,14 +24,18 @@ fn what_is_no_log_is_refused_with_the_place() {
         slipping[at..at + 3].copy_from_slice(b"../");
     }
     for (bytes, fault) in [
-        (&b""[..], "line 1: it is no event log of a run"),
-        (b"{\"results\": []}\n", "line 1: it is no event log of a run"),
+        (&b""[..], "line 1: it is not an event log"),
+        (b"{\"results\": []}\n", "line 1: it is not an event log"),
         (
             LOG.replace("\"dora\"", "7").as_bytes(),
             "line 2: invalid type: integer `7`, expected a string at column",
         ),
-        (&zip[..zip.len() / 2], "the zip file is cut or damaged"),
-        (&slipping, "this zip file is not one of 'runner runs export'"),
+        (
+            LOG.replacen("\"argv\":[", &format!("\"argv\":[{}", r#""\"","#.repeat(500_000)), 1).as_bytes(),
+            "line 1: it has more than 500000 values",
+        ),
+        (&zip[..zip.len() / 2], "the zip file is truncated or damaged"),
+        (&slipping, "this zip file was not written by 'runner runs export'"),
     ] {
         tree.file("bad", bytes);
         says(&runner(&tree, "runs import bad", 2), &format!("cannot read bad: {fault}"));
@@ -137,4 +141,14 @@ fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
     let ran = noisy_run(&tree, &format!("unshare --mount sh -c '{mount} && exec \"$@\"' sh"));
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     says(&ran, "1.ndjson.zst: No space left on device");
+}
+
+#[test]
+fn a_file_with_a_huge_number_hides_no_run() {
+    let tree = mixed();
+    tree.file(&format!("{STORE}/{}.ndjson.zst", u32::MAX), "");
+    runner(&tree, "mjsunit/passes", 0);
+    runner(&tree, "runs replay", 0);
+    tree.file(&format!("{STORE}/{}.ndjson.zst", u64::MAX), "");
+    says(&runner(&tree, "mjsunit/passes", 0), "no run number is left");
 }

@@ -51,12 +51,16 @@ fn a_trace_has_every_attempt() {
 }
 
 #[test]
-fn a_run_is_not_taken_for_the_file_of_its_trace() {
+fn a_run_is_not_mistaken_for_the_output_file() {
     let tree = Fixture::with(&[("a", "true")]);
     runner(&tree, "--events log", 0);
-    for run in ["1", "last", "log"] {
-        says(&runner(&tree, &format!("runs trace {run}"), 2), "is a run");
+    runner(&tree, "runs export run.zip", 0);
+    for words in ["trace", "report --html", "export 1", "replay --junitout"] {
+        for file in ["2", "last", "log", "run.zip", "-"] {
+            says(&runner(&tree, &format!("runs {words} {file}"), 2), "will not write to");
+        }
     }
+    runner(&tree, "runs report --html no/such.html", 5);
     assert_eq!(trace(&tree, "log").len(), 1);
 }
 
@@ -93,8 +97,11 @@ fn a_cut_log_does_not_look_like_a_success_and_a_foreign_one_is_refused() {
     let log = fs::read(tree.path("log")).unwrap();
     tree.file("log", &log[..log.len() - 20]);
     let (data, warning) = report(&tree, "log");
-    assert_eq!(data["headline"], json!({"tone": "bad", "text": "The run was killed, or its log is cut"}));
-    assert!(data["counts"]["passed"] == 1 && warning.contains("its log is cut"), "{data}\n{warning}");
+    assert_eq!(
+        data["headline"],
+        json!({"tone": "bad", "text": "The run was killed, or its log is truncated"})
+    );
+    assert!(data["counts"]["passed"] == 1 && warning.contains("its log is truncated"), "{data}\n{warning}");
     assert_eq!(trace(&tree, "log"), ["mjsunit/a (default): expected"]);
 
     tree.file("log", "{}\n");
@@ -111,8 +118,8 @@ fn a_run_that_goes_on_is_shown_so_far() {
     let has_started = |log: String| log.contains("test_started") && log.ends_with('\n');
     until("the test starts", || fs::read_to_string(tree.path("log")).is_ok_and(has_started));
     let (data, warning) = report(&tree, "log");
-    assert_eq!(data["headline"], json!({"tone": "warn", "text": "The run had not ended yet"}));
-    assert!(warning.contains("still goes on"), "{warning}");
+    assert_eq!(data["headline"], json!({"tone": "warn", "text": "The run was still in progress"}));
+    assert!(warning.contains("is still running"), "{warning}");
     assert_eq!(trace(&tree, "log"), ["mjsunit/waits (default): uncounted"]);
     fs::remove_file(tree.path("hold")).unwrap();
     assert!(run.wait().unwrap().success());

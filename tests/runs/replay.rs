@@ -76,12 +76,16 @@ fn follower(tree: &Fixture) -> Child {
 fn a_run_that_goes_on_is_followed_and_never_taken_for_a_whole_one() {
     let (tree, run) = held("-p stream --events=log.ndjson");
     assert_eq!(listed(&tree)[0]["status"], "running");
-    for words in
-        ["runs replay --junitout=no", "runs export 1 no", "runs diff 1 1", "runs merge 1", "--rerun-failed 1"]
-    {
-        says(&runner(&tree, words, 2), "run 1 still goes on");
+    for words in [
+        "runs replay --junitout=no",
+        "runs export 1 no",
+        "runs diff 1 1",
+        "runs merge 1 1",
+        "--rerun-failed 1",
+    ] {
+        says(&runner(&tree, words, 2), "run 1 is still running");
     }
-    says(&runner(&tree, "runs import log.ndjson", 2), "log.ndjson still goes on");
+    says(&runner(&tree, "runs import log.ndjson", 2), "log.ndjson is still running");
     assert!(!tree.path("no").exists());
     let follower = follower(&tree);
     tree.file("go", "");
@@ -92,13 +96,17 @@ fn a_run_that_goes_on_is_followed_and_never_taken_for_a_whole_one() {
 #[test]
 fn following_ends_when_the_run_is_killed() {
     let (tree, mut run) = held("");
+    until("both tests are placed", || runner(&tree, "why mjsunit/b", 0).stdout().contains("NO VERDICT"));
     let follower = follower(&tree);
     assert_eq!(listed(&tree)[0]["status"], "running");
     run.kill().unwrap();
     run.wait().unwrap();
-    says(&ended(follower, 5), "run 1 was killed, or its log is cut");
+    says(&ended(follower, 5), "run 1 was killed, or its log is truncated");
     assert!(text(&tree, "followed.xml").contains("it was killed"));
-    assert_eq!(listed(&tree)[0]["status"], "cut");
-    says(&runner(&tree, "runs merge 1", 2), "cannot merge: run 1 was killed");
-    says(&runner(&tree, "--no-variants --rerun-failed 1", 1), "does not name all tests that did not run");
+    assert_eq!(listed(&tree)[0]["status"], "incomplete");
+    says(&runner(&tree, "runs merge 1 1", 2), "cannot merge: run 1 was killed");
+    tree.file("go", "");
+    let rerun = runner(&tree, "--no-variants --rerun-failed 1", 1);
+    says(&rerun, "2 tests: 1 passed, 1 failed");
+    says(&rerun, "does not name all tests that did not run");
 }

@@ -13,6 +13,9 @@ use super::values::{StopForm, bounded};
 /// The maximum length of a line in bytes.
 pub const LONGEST_LINE: usize = 64 << 20;
 
+/// The maximum number of values in a line. An empty string takes three bytes there, and dozens in memory.
+const MOST_VALUES: usize = 500_000;
+
 /// One line of the event log of a run. docs/events.md has the rules for readers.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -127,9 +130,27 @@ struct CommonFields {
     elapsed_ns: u64,
 }
 
+/// Counts the commas outside of strings.
+fn separators(json: &[u8]) -> usize {
+    let (mut count, mut in_string, mut is_escaped) = (0, false, false);
+    for byte in json {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => in_string = !in_string,
+            b',' if !in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
 impl EventLine {
     /// Reads a line; `None` if its type is unknown.
     pub fn parse(line: &[u8]) -> serde_json::Result<Option<Self>> {
+        if line.len() > MOST_VALUES && separators(line) >= MOST_VALUES {
+            return Err(serde_json::Error::custom(format!("it has more than {MOST_VALUES} values")));
+        }
         let CommonFields { r#type, counts, time_us, elapsed_ns } = serde_json::from_slice(line)?;
         Ok(LineBody::parse(&r#type, line)?.map(|body| Self { body, counts, time_us, elapsed_ns }))
     }
@@ -145,7 +166,7 @@ impl EventLine {
             Ok(Versioned { format: FormatVersion { major, minor } }) => {
                 format!("its format is {major}.{minor}, and this runner reads only {}.x", FORMAT.major)
             }
-            Err(_) => "it is no event log of a run".to_owned(),
+            Err(_) => "it is not an event log".to_owned(),
         };
         Err(serde_json::Error::custom(fault))
     }

@@ -40,6 +40,10 @@ pub type Word = Cow<'static, str>;
 /// The fields that hold words of the format, and nothing from outside.
 pub const OWN_WORDS: [&str; 7] = ["type", "key", "outcome", "outcomes", "cause", "part", "framework"];
 
+/// The fields by which tests and runs are matched with those of other runs. `configuration` is redacted where it is made.
+pub const IDENTITIES: [&str; 8] =
+    ["test", "id", "variant", "variants", "labels", "product", "commit", "configuration"];
+
 /// Tells a test from the others of this log, and means nothing elsewhere: up to 16 hexadecimal digits.
 // As a number, it would be rounded by readers that have only floating point.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -21,7 +21,7 @@ pub(super) fn micros(time: Duration) -> u64 {
     time.as_micros().min(1 << 53) as u64
 }
 
-/// The differences to an earlier run.
+/// The differences from an earlier run.
 #[derive(Debug)]
 pub struct PageChanges {
     /// The earlier run; reads well after "compared with".

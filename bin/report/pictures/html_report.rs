@@ -35,7 +35,7 @@ pub struct AboutRun {
     pub state: RunState,
     /// Whether it fails because programs are not built, or suites are not supported.
     pub lacks_suites: bool,
-    /// The differences to an earlier run.
+    /// The differences from an earlier run.
     pub changes: Option<PageChanges>,
 }
 
@@ -193,8 +193,8 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
 /// Returns the verdict on a run: a tone of `base.css`, and a few words. A run that fails is always bad.
 fn headline(summary: &Summary, about: &AboutRun) -> (&'static str, String) {
     match about.state {
-        RunState::Running => return ("warn", "The run had not ended yet".into()),
-        RunState::Cut => return ("bad", "The run was killed, or its log is cut".into()),
+        RunState::Running => return ("warn", "The run was still in progress".into()),
+        RunState::Cut => return ("bad", "The run was killed, or its log is truncated".into()),
         RunState::Finished => {}
     }
     let counts = &summary.counts;
@@ -220,7 +220,7 @@ fn headline(summary: &Summary, about: &AboutRun) -> (&'static str, String) {
 /// Returns why the report lacks tests, if it does.
 fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
     if about.state != RunState::Finished {
-        return Some("This report shows the run as far as it was recorded.".into());
+        return Some("This report shows only the recorded part of the run.".into());
     }
     let early = early_end::explained(end).map(|reason| format!("It ended early ({}).", shown(&reason)));
     early.or(about

@@ -4,6 +4,7 @@
 //! simultaneous. But they keep their order, and the durations are exact. So the order decides the slot, and each attempt
 //! then gets the latest time at which it can have run there.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flotilla_messages::{CaseId, TestName, Times, Verdict};
@@ -52,17 +53,24 @@ impl SeenSpan {
 pub fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
     seen.sort_by_key(|one| (one.span.start, one.ended));
     let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
+    // The slots by the reported end of their last attempts, and by the latest possible one.
+    let (mut by_report, mut by_end) = (BTreeSet::new(), BTreeSet::new());
     for one in seen {
-        let lasts = slots.iter().filter_map(|slot| slot.last()).enumerate();
         // A slot whose end was reported is surely free, and the last one to report is the one that goes on.
-        let reported = lasts.clone().filter(|(_, last)| last.ended <= one.span.start);
+        let reported = by_report.range(..=(one.span.start, usize::MAX)).next_back();
         let is_full = Some(slots.len()) == jobs;
-        let soonest = lasts.min_by_key(|(_, last)| last.latest_end());
-        let likely = soonest.filter(|(_, last)| is_full || last.latest_end() <= one.span.start);
-        match reported.max_by_key(|(_, last)| last.ended).or(likely) {
-            Some((slot, _)) => slots[slot].push(one),
-            None => slots.push(vec![one]),
+        let likely = by_end.first().filter(|(end, _)| is_full || *end <= one.span.start);
+        let slot = reported.or(likely).map_or(slots.len(), |(_, slot)| *slot);
+        match slots.get(slot).and_then(|slot| slot.last()) {
+            Some(last) => {
+                by_report.remove(&(last.ended, slot));
+                by_end.remove(&(last.latest_end(), slot));
+            }
+            None => slots.push(Vec::new()),
         }
+        by_report.insert((one.ended, slot));
+        by_end.insert((one.latest_end(), slot));
+        slots[slot].push(one);
     }
     slots.into_iter().map(timed).collect()
 }
@@ -122,6 +130,12 @@ mod tests {
         let attempts = [[5, 10, 15], [14, 10, 24]];
         assert_eq!(laid_out(&attempts, None), [[(5, 15)], [(14, 24)]]);
         assert_eq!(laid_out(&attempts, Some(1)), [[(4, 14), (14, 24)]]);
+    }
+
+    /// Regression: this took minutes.
+    #[test]
+    fn very_many_attempts_at_once_are_laid_out() {
+        assert_eq!(laid_out(&vec![[0, 9, 9]; 60_000], None).len(), 60_000);
     }
 
     proptest! {

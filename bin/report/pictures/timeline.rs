@@ -54,6 +54,8 @@ pub enum MarkKind {
 /// What has been seen of a machine so far.
 #[derive(Debug, Default)]
 struct SeenMachine {
+    /// The tests that started there since it last left.
+    started: Vec<CaseId>,
     spans: Vec<SeenSpan>,
     marks: Vec<TrackMark>,
     /// Since when it has been getting ready, and the bytes sent to it since.
@@ -68,14 +70,14 @@ impl SeenMachine {
 
     fn join(&mut self, now: Duration, sent: u64) {
         let start = self.transfer.take().map_or(now, |(since, _)| since);
-        let text = format!("got ready ({} sent)", bytes(sent));
+        let text = format!("joined ({} sent)", bytes(sent));
         self.marks.push(TrackMark { kind: MarkKind::Transfer, start, end: now, text });
         self.has_joined = true;
     }
 
     fn break_off_transfer(&mut self, now: Duration) {
         if let Some((start, sent @ 1..)) = self.transfer.take() {
-            let text = format!("did not get ready (at least {} sent)", bytes(sent));
+            let text = format!("did not join (at least {} sent)", bytes(sent));
             self.marks.push(TrackMark { kind: MarkKind::Transfer, start, end: now, text });
         }
     }
@@ -192,8 +194,12 @@ impl Timeline {
             PeerPart::Out { reason } => {
                 machine.leave(now, reason);
                 // They stay open: some may have ended long ago, with results that wait for their confirmation.
-                for open in self.open.values_mut().filter(|open| open.place.peer() == Some(peer)) {
-                    open.until.get_or_insert(now);
+                for test in std::mem::take(&mut machine.started) {
+                    if let Some(open) =
+                        self.open.get_mut(&test).filter(|open| open.place.peer() == Some(peer))
+                    {
+                        open.until.get_or_insert(now);
+                    }
                 }
             }
         }
@@ -211,6 +217,7 @@ impl Reporter for Timeline {
                 let (duration, times) = (Duration::ZERO, Times::default());
                 let span =
                     Span { test: *test, name: name.clone(), start: now, duration, verdict: None, times };
+                self.machine(place.peer()).started.push(*test);
                 self.open.insert(*test, OpenSpan { span, place: place.clone(), until: None });
             }
             EventKind::Rerun(report) => {

@@ -50,6 +50,13 @@ pub struct TestAnswer {
     pub run: Option<RunLabel>,
     /// What became of the test in it.
     pub results: Vec<Finding>,
+    /// The name that was asked for, with its variant.
+    #[serde(skip)]
+    pub asked: String,
+    /// Why there are no results, if that is known.
+    pub absent: Option<String>,
+    /// The changes of its outcome that only the history still has.
+    pub history: Vec<String>,
     /// Its machines.
     pub machines: Option<MachineParts>,
     /// What the tree says now, for each build.
@@ -102,7 +109,7 @@ impl TestAnswer {
             self.write_run(run, &mut sheet);
         }
         for TreeAnswer { build, options_of_run, options_left_out, test } in &self.today {
-            sheet.heading(&format!("{} in today's tree ({build})", self.test));
+            sheet.heading(&format!("{} in the current tree ({build})", self.test));
             sheet.rows("with", options_of_run.iter().map(|options| format!("{options}, as in the run")));
             sheet.rows(
                 "without",
@@ -116,7 +123,8 @@ impl TestAnswer {
     fn write_run(&self, run: &RunLabel, sheet: &mut Sheet) {
         run.write(sheet);
         if self.results.is_empty() {
-            sheet.line(&format!("{}: not in the record of this run", self.test));
+            sheet.line(&format!("{}: no result in this run", self.asked));
+            sheet.rows("reason", self.absent.clone());
             sheet.row("command", &run.command);
         }
         for (number, finding) in self.results.iter().take(MOST_NAMED).enumerate() {
@@ -132,10 +140,17 @@ impl TestAnswer {
                 "{all} results, {unexpected} unexpected; for details, ask for 'TEST (VARIANT)' or use --json"
             ));
         }
+        sheet.rows("changed", self.history.clone());
+        if self.results.iter().any(|one| one.unexpected) {
+            sheet.row(
+                "see",
+                &format!("'runner runs replay {}' for the full output and the command", run.name),
+            );
+        }
         if let Some(machines) =
             self.machines.as_ref().filter(|_| self.results.iter().any(Finding::was_to_run))
         {
-            machines.write_unused(sheet);
+            machines.write_briefly(sheet);
         }
     }
 }

@@ -1,8 +1,11 @@
 //! All that one run says about one test.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use flotilla_messages::{Cases, Event, EventKind, Exit, Outcome, RunEnd, TestName, TestReport};
+use flotilla_messages::{
+    Cases, Event, EventKind, Exit, Outcome, RunEnd, TestName, TestReport, untrusted_text,
+};
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
@@ -14,6 +17,8 @@ use crate::report::shared::early_end;
 
 const SKIPPED: &str = "SKIPPED";
 const NO_VERDICT: &str = "NO VERDICT";
+/// The most lines of a failure's output, and the most characters of each.
+const EXCERPT: (usize, usize) = (4, 160);
 
 /// The test that a user asks about.
 #[derive(Clone, Debug)]
@@ -25,8 +30,15 @@ pub struct AskedTest {
 }
 
 impl AskedTest {
+    /// Returns the name with the variant, if one was given.
+    pub fn name(&self) -> String {
+        self.variation
+            .as_ref()
+            .map_or_else(|| self.path.clone(), |variation| format!("{} ({variation})", self.path))
+    }
+
     /// Whether an instance is meant. `default` includes `default, strict`; a test that is skipped as a whole has none.
-    fn includes(&self, variation: &str) -> bool {
+    pub fn includes(&self, variation: &str) -> bool {
         let fits = |asked: &String| {
             variation.strip_prefix(asked).is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
         };
@@ -58,13 +70,17 @@ pub struct Finding {
     name: String,
     /// The stable id, which repeats share.
     #[serde(skip)]
-    id: Option<String>,
+    pub id: Option<String>,
     #[serde(flatten)]
     showing: Showing,
     /// Whether it has a verdict that is not as expected.
     pub unexpected: bool,
     /// The judge's explanation, or why the test did not run.
-    because: Option<String>,
+    reason: Option<String>,
+    /// The first lines of what a failed attempt printed.
+    output: Vec<String>,
+    /// If only some repeats of the test failed in this run: how many, and of how many.
+    failed_repeats: Option<(usize, usize)>,
     expected: Vec<&'static str>,
     expected_because: Option<String>,
     /// The outcomes of the attempts that count.
@@ -83,20 +99,38 @@ pub struct TestSearch<'a> {
     test: &'a AskedTest,
     run: &'a str,
     commit: Option<&'a str>,
+    options: Arc<BTreeSet<String>>,
+    is_repeated: bool,
     trails: Trails,
     found: Vec<Finding>,
 }
 
 impl<'a> TestSearch<'a> {
-    /// Begins to look in the run with this name and commit.
-    pub fn new(test: &'a AskedTest, run: &'a str, commit: Option<&'a str>) -> Self {
-        Self { test, run, commit, trails: Trails::default(), found: Vec::new() }
+    /// Begins to look in the run with this name, commit and [options](Showing::options).
+    pub fn new(
+        test: &'a AskedTest,
+        run: &'a str,
+        commit: Option<&'a str>,
+        options: BTreeSet<String>,
+    ) -> Self {
+        Self {
+            test,
+            run,
+            commit,
+            options: Arc::new(options),
+            is_repeated: false,
+            trails: Trails::default(),
+            found: Vec::new(),
+        }
     }
 
     /// Takes the next event. `cases` knows the names of the tests that were skipped or did not run.
     pub fn event(&mut self, event: &Event, cases: &dyn Cases) {
         self.trails.event(event);
         match &event.kind {
+            EventKind::RunStarted(header) => {
+                self.is_repeated = header.rounds.is_some_and(|rounds| rounds.count != Some(1));
+            }
             EventKind::Finished(report) => {
                 let (placements, time) = self.trails.finish(event, report);
                 if self.test.is(&report.name) {
@@ -110,9 +144,27 @@ impl<'a> TestSearch<'a> {
 
     /// Returns what was found, unexpected outcomes first, and the run's machines.
     pub fn finish(mut self) -> (Vec<Finding>, MachineParts) {
+        if self.is_repeated {
+            self.count_repeats();
+        }
         self.found
             .sort_by_cached_key(|one| (!one.unexpected, one.showing.verdict != FLAKY, one.name.clone()));
         (self.found, self.trails.machines)
+    }
+
+    fn count_repeats(&mut self) {
+        let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
+        for one in self.found.iter_mut().filter(|one| one.id.is_some()) {
+            // The last part of a name is the round.
+            let shared = one.name.rsplit_once(", ").map_or(&*one.name, |(shared, _)| shared);
+            tests.entry(shared.to_owned()).or_default().push(one);
+        }
+        for repeats in tests.into_values() {
+            let (failed, all) = (repeats.iter().filter(|one| one.unexpected).count(), repeats.len());
+            repeats
+                .into_iter()
+                .for_each(|one| one.failed_repeats = (1..all).contains(&failed).then_some((failed, all)));
+        }
     }
 
     fn end(&mut self, end: &RunEnd, cases: &dyn Cases) {
@@ -136,14 +188,25 @@ impl<'a> TestSearch<'a> {
         }
     }
 
-    fn finding(&self, name: &TestName, verdict: &'static str, because: Option<String>) -> Finding {
+    fn finding(&self, name: &TestName, verdict: &'static str, reason: Option<String>) -> Finding {
         let (run, commit) = (self.run.to_owned(), self.commit.map(String::from));
         Finding {
             name: name.to_string(),
             id: None,
-            showing: Showing { run, commit, verdict, peer: None, duration: None },
+            showing: Showing {
+                run,
+                commit,
+                verdict,
+                peer: None,
+                duration: None,
+                options: Arc::clone(&self.options),
+                may_vary: false,
+                is_repeated: self.is_repeated,
+            },
             unexpected: false,
-            because,
+            reason,
+            output: Vec::new(),
+            failed_repeats: None,
             expected: Vec::new(),
             expected_because: None,
             attempts: Vec::new(),
@@ -161,8 +224,16 @@ impl<'a> TestSearch<'a> {
         finding.showing.peer = report.place.peer().map(String::from);
         finding.showing.duration = report.output.as_ref().map(|output| output.duration.as_secs_f64());
         let expectation = report.case.as_ref().map(|case| &case.expectation);
+        finding.showing.may_vary =
+            report.as_expected && !report.flaky() && expectation.is_some_and(|one| one.outcomes.len() > 1);
         Finding {
             id: Some(report.id.clone()),
+            output: report
+                .attempts()
+                .filter(|attempt| !attempt.as_expected)
+                .last()
+                .map(excerpt)
+                .unwrap_or_default(),
             unexpected: !report.as_expected,
             expected: expectation
                 .iter()
@@ -179,6 +250,18 @@ impl<'a> TestSearch<'a> {
     }
 }
 
+/// Returns the first lines of an attempt's output, standard error first.
+fn excerpt(attempt: &TestReport) -> Vec<String> {
+    let streams = attempt.output.iter().flat_map(|output| [&output.stderr, &output.stdout]);
+    let lines =
+        streams.flat_map(|stream| stream.parts().0.split(|byte| *byte == b'\n')).map(<[u8]>::trim_ascii_end);
+    lines
+        .filter(|line| !line.is_empty())
+        .take(EXCERPT.0)
+        .map(|line| untrusted_text(line, EXCERPT.1))
+        .collect()
+}
+
 /// Returns how the process of a test that failed has ended.
 fn ending(report: &TestReport) -> Option<String> {
     match (report.outcome, report.output.as_ref()?.exit) {
@@ -186,14 +269,16 @@ fn ending(report: &TestReport) -> Option<String> {
         (Outcome::Timeout, _) => {
             Some(format!("its time limit was {} s", report.case.as_ref()?.timeout.as_secs_f64()))
         }
-        (_, Exit::Code(0)) => report.difference.as_ref().map(|_| "its output is not the expected one".into()),
+        (_, Exit::Code(0)) => {
+            report.difference.as_ref().map(|_| "its output differs from the expected output".into())
+        }
         (_, Exit::Code(code)) => Some(format!("exit code {code}")),
         (_, Exit::Signal(signal)) => Some(format!("signal {signal}")),
     }
 }
 
 impl Finding {
-    /// Compares with the findings of earlier runs, oldest first. Of repeats in one run, the worst counts.
+    /// Compares with the findings of earlier runs, oldest first.
     pub fn recall(&mut self, runs: &[Vec<Self>]) {
         // The name of a test that is skipped as a whole ends before the variant.
         let is_same = |other: &&Self| {
@@ -204,7 +289,23 @@ impl Finding {
         let same = runs
             .iter()
             .filter_map(|run| run.iter().filter(|one| one.showing.verdict != NO_VERDICT).find(is_same));
-        self.past = TestPast::of(same.map(|one| one.showing.clone()).collect(), &self.showing);
+        self.past = TestPast::of(same.map(Self::overall).collect(), &self.overall());
+    }
+
+    /// Returns how the test did in its run, all repeats taken together.
+    fn overall(&self) -> Showing {
+        let verdict = if self.failed_repeats.is_some() { FLAKY } else { self.showing.verdict };
+        Showing { verdict, ..self.showing.clone() }
+    }
+
+    /// Returns its name and its exact run time, by which it is recognized in an imported or merged run.
+    pub fn signature(&self) -> (String, Option<u64>) {
+        (self.name.clone(), self.showing.duration.map(f64::to_bits))
+    }
+
+    /// Whether the records show when its outcome changed, or that it is flaky.
+    pub fn has_changed(&self) -> bool {
+        self.failed_repeats.is_some() || !self.past.changes().is_empty()
     }
 
     /// Whether the test needed a machine.
@@ -221,7 +322,12 @@ impl Finding {
 
     /// Adds the lines below the headline.
     pub fn write(&self, sheet: &mut Sheet) {
-        sheet.rows("because", self.because.iter().filter_map(|why| why.lines().next()).map(String::from));
+        sheet.rows("reason", self.reason.iter().filter_map(|why| why.lines().next()).map(String::from));
+        sheet.rows("output", self.output.clone());
+        sheet.rows(
+            "flaky",
+            self.failed_repeats.map(|(failed, all)| format!("{failed} of {all} repeats failed")),
+        );
         sheet.rows(
             "expected",
             self.expected_because.iter().map(|why| format!("{}: {why}", self.expected.join(" or "))),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flotilla_messages::{Event, EventKind, PeerNews, PeerPart, Place, TestReport};
+use flotilla_messages::{Event, EventKind, PeerNews, PeerPart, Place, TestReport, Why};
 use serde::Serialize;
 
 use super::sheet::{Sheet, grouped, some_of, time};
@@ -32,13 +32,15 @@ struct PeerStory {
     work: WorkDone,
     /// When it first joined.
     joined: Option<f64>,
-    /// Why it has not joined, or has left without a result; `None` if any of its results counts or differs.
+    /// Why it has not joined, or has left without a result; `None` if any result came from it.
     not_used: Option<String>,
     bytes_sent: u64,
     /// Each time that it left before the end.
     lost: Vec<Departure>,
     /// The tests that failed or were skipped there, but not here.
     differing: Vec<String>,
+    /// The number of its results that this machine was to confirm.
+    rechecked: u64,
     #[serde(skip)]
     is_here: bool,
     /// Since when it is being prepared.
@@ -71,7 +73,7 @@ impl PeerStory {
             }
             PeerPart::Idle { reason } => self.waits(reason),
             PeerPart::Joined { sent } => {
-                self.waits("it joined, but no verdict came from it");
+                self.waits("it joined, but returned no results");
                 self.joined.get_or_insert(at);
                 self.bytes_sent = self.bytes_sent.saturating_add(*sent);
                 (self.is_here, self.prepared) = (true, since.unwrap_or(at)..at);
@@ -102,6 +104,11 @@ impl MachineParts {
                         bytes(*sent),
                         bytes(*total)
                     ));
+                }
+            }
+            EventKind::Placed(placement) => {
+                if let Why::Confirmation { peer } = &placement.why {
+                    self.used(peer).rechecked += 1;
                 }
             }
             EventKind::Finished(report) => self.verdict(report),
@@ -149,9 +156,13 @@ impl MachineParts {
         })
     }
 
-    /// Adds the peers that were not used, with the reasons.
-    pub fn write_unused(&self, sheet: &mut Sheet) {
-        sheet.rows("peers", self.local_only.iter().map(|why| format!("none: {why}")));
+    /// Adds what matters for a single test: which peers it could not have run on.
+    pub fn write_briefly(&self, sheet: &mut Sheet) {
+        sheet.rows("peers", self.local_only.iter().map(|_| "none (see runner why --peers)".into()));
+        self.write_unused(sheet);
+    }
+
+    fn write_unused(&self, sheet: &mut Sheet) {
         let unused =
             self.peers.iter().filter_map(|(name, peer)| Some((peer.not_used.clone()?, name.clone())));
         for (reason, names) in grouped(unused.collect()) {
@@ -191,6 +202,13 @@ impl MachineParts {
                 &format!("{name}: as expected here, but not there: {}", some_of(&peer.differing)),
             );
         }
+        for (name, peer) in self.peers.iter().filter(|(_, peer)| peer.rechecked > 0) {
+            sheet.row(
+                "rerun",
+                &format!("{name}: {} of its results had to be confirmed on this machine", peer.rechecked),
+            );
+        }
+        sheet.rows("peers", self.local_only.iter().map(|why| format!("none: {why}")));
         self.write_unused(sheet);
     }
 }

@@ -1,10 +1,13 @@
 //! A test in earlier runs: what changed, since when, and whether it took unusually long.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use super::sheet::{machine, time};
 
-/// The word for a test that failed and then passed in one run.
+/// The word for a test that both failed and passed in one run.
 pub const FLAKY: &str = "FLAKY";
 /// A test is unusually slow from this factor on.
 const SLOWER: f64 = 2.0;
@@ -24,6 +27,15 @@ pub struct Showing {
     pub peer: Option<String>,
     /// The run time of its process.
     pub duration: Option<f64>,
+    /// The options of the run that can change an outcome, each with its value.
+    #[serde(skip)]
+    pub options: Arc<BTreeSet<String>>,
+    /// Whether its outcome is one of several that the rules allow.
+    #[serde(skip)]
+    pub may_vary: bool,
+    /// Whether the run repeated it, and so could find flakiness that a single attempt misses.
+    #[serde(skip)]
+    pub is_repeated: bool,
 }
 
 /// Since when a test does something.
@@ -96,15 +108,22 @@ impl TurningPoint {
         let Some(before) = before else {
             return format!("{} at least since run {}", since.verdict, since.run);
         };
-        let commits = match (&before.commit, &since.commit) {
+        let only_in = |(one, other): (&Showing, &Showing)| {
+            let own: Vec<&str> = one.options.difference(&other.options).map(String::as_str).collect();
+            (!own.is_empty()).then(|| format!("; only run {} had {}", one.run, own.join(" ")))
+        };
+        let options: String = [(since, before), (before, since)].into_iter().filter_map(only_in).collect();
+        let cause = match (&before.commit, &since.commit) {
+            _ if before.may_vary && since.may_vary => "; the rules allow both".into(),
+            _ if !options.is_empty() => options,
+            _ if since.verdict == FLAKY && since.is_repeated && !before.is_repeated => {
+                ", which ran it only once".into()
+            }
             (Some(old), Some(new)) if old == new => format!(", both at commit {old:.10}"),
             (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
             _ => String::new(),
         };
-        format!(
-            "{} since run {}, {} in run {}{commits}",
-            since.verdict, since.run, before.verdict, before.run
-        )
+        format!("{} since run {}, {} in run {}{cause}", since.verdict, since.run, before.verdict, before.run)
     }
 }
 
@@ -135,6 +154,9 @@ mod tests {
             verdict,
             peer: peer.map(String::from),
             duration: Some(duration),
+            options: Arc::default(),
+            may_vary: false,
+            is_repeated: false,
         };
         let mut all: Vec<Showing> = (1..).zip(runs).map(showing).collect();
         let now = all.pop().unwrap();

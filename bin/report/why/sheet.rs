@@ -1,6 +1,7 @@
 //! The layout of answers: headings, and lines with a label. Names and reasons come from trees, peers and imported
 //! records, so none of them can begin a line.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -72,8 +73,10 @@ pub fn some_of(names: &[String]) -> String {
 /// Takes pairs of a text and a name, and returns each text once, with its names.
 pub fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+    let mut places = HashMap::new();
     for (text, name) in pairs {
-        match groups.iter_mut().find(|(known, _)| *known == text) {
+        let place = *places.entry(text.clone()).or_insert(groups.len());
+        match groups.get_mut(place) {
             Some((_, names)) => names.push(name),
             None => groups.push((text, vec![name])),
         }

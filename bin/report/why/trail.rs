@@ -76,7 +76,7 @@ impl Trails {
         let peers = match (is_in_turn && place.peer().is_none()).then(|| self.machines.present()).flatten() {
             None => "",
             Some(0) => "; no peer was ready then",
-            Some(_) => "; peers were there, but this machine had room for it",
+            Some(_) => "; peers were available, but this machine had capacity",
         };
         TrailStep {
             at,
@@ -128,14 +128,15 @@ impl fmt::Display for TrailStep {
     }
 }
 
-/// Formats as `listed 2 ms, queued 1.20 s (96%), run 40 ms, judged 1 ms`: the largest part has its share.
+/// Formats as `listed 2 ms, waiting 1.20 s (96%), queued 1 ms, run 40 ms`: the largest part has its share.
 impl fmt::Display for TimeSpent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [
             ("listed", self.listed, true),
             ("inputs sent", self.inputs, false),
-            ("queued", self.waiting + self.queued, true),
+            ("waiting", self.waiting, true),
             ("earlier placements", self.earlier_placements, false),
+            ("queued", self.queued, true),
             ("sent", self.sent, false),
             ("run", self.run, true),
             // A peer's judging is part of `sent`.
@@ -184,7 +185,7 @@ mod tests {
             });
         }
         let steps: Vec<_> = trails.steps(CaseId(0)).iter().map(|step| (step.listed, &*step.reason)).collect();
-        let room = "next heavy test; peers were there, but this machine had room for it";
+        let room = "next heavy test; peers were available, but this machine had capacity";
         assert_eq!(steps, [(1.0, "next heavy test; no peer was ready then"), (2.0, room)]);
     }
 }

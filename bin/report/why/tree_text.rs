@@ -46,13 +46,14 @@ pub fn write(test: &Provenance, sheet: &mut Sheet) {
             one.flags.iter().map(|given| format!("{} from {}", given.flags.join(" "), given.from)).collect()
         }),
     );
-    let mut variants: Vec<String> = running.iter().map(|one| variation(one)).collect();
+    let mut variants: Vec<String> = running.iter().map(|one| one.variation.clone()).collect();
     variants.dedup();
-    sheet.rows("runs in", (!variants.is_empty()).then(|| variants.join(", ")));
-    sheet.rows(
-        "not in",
-        test.lacks.iter().map(|lacked| format!("{}: {}", some_of(&lacked.variants), lacked.because)),
-    );
+    let separator = if variants.iter().any(|one| one.contains(',')) { "; " } else { ", " };
+    sheet.rows("runs in", (!variants.is_empty()).then(|| variants.join(separator)));
+    // Without instances, the question was about a variant that the test lacks.
+    let lacks =
+        test.lacks.iter().filter(|lacked| all.is_empty() || !running.is_empty() && !lacked.is_by_suite());
+    sheet.rows("not in", lacks.map(|lacked| format!("{}: {}", some_of(&lacked.variants), lacked.because)));
 }
 
 fn rule(MatchedRule { rule, says, comment }: &MatchedRule) -> String {
@@ -61,13 +62,13 @@ fn rule(MatchedRule { rule, says, comment }: &MatchedRule) -> String {
 }
 
 fn variation(instance: &InstanceProvenance) -> String {
-    instance.variation.replace(", ", " ")
+    format!("({})", instance.variation)
 }
 
 fn lines(instances: &[&InstanceProvenance], of: &dyn Fn(&InstanceProvenance) -> Vec<String>) -> Vec<String> {
     let pairs = instances.iter().flat_map(|one| of(one).into_iter().map(|text| (text, variation(one))));
     let line = |(text, names): (String, Vec<String>)| match names.len() < instances.len() {
-        true => format!("({}) {text}", some_of(&names)),
+        true => format!("{} {text}", some_of(&names)),
         false => text,
     };
     let mut groups = grouped(pairs.collect());

@@ -9,6 +9,7 @@ use clap::{Command, CommandFactory, Parser};
 use super::compare::Difference;
 use super::results::{Results, ResultsError};
 use crate::printable::for_stdout;
+use crate::runner::cli::is_run;
 
 options! {
     /// Compares the results of two runs: files written by --json-test-results, or by any version of V8's own runner.
@@ -51,6 +52,9 @@ pub fn main(words: Vec<OsString>) -> u8 {
         Ok(code) => code,
         Err(error) => {
             notice!("runner: {error}");
+            if [&diff.old, &diff.new].iter().any(|path| is_run(path.as_os_str())) {
+                notice!("runner: to compare recorded runs, use 'runner runs diff'");
+            }
             2
         }
     }

@@ -18,9 +18,9 @@ use crate::runner::diff::{self, Results};
 
 const AFTER_HELP: &str = "\
 RUN can be
-  12              the number that 'runner runs list' shows
+  12              a run number from 'runner runs list'
   last, last~1    the latest run, the one before it
-  FILE            an exported run, or a file of --events
+  FILE            an exported run, or an event log
 
 Exit codes:
   0  success; replay exits as the run did
@@ -52,9 +52,9 @@ enum RunsCommand {
     Diff(DiffArgs),
     /// Write a run to a zip file
     Export(ExportArgs),
-    /// Add the run in a file to the recorded ones
+    /// Import a run from a file
     Import(ImportArgs),
-    /// Join the shards of a run into one recorded run
+    /// Merge the shards of a run into one recorded run
     Merge(MergeArgs),
 }
 
@@ -92,9 +92,11 @@ options! {
 
 options! {
     #[derive(Debug, Args)]
+    #[command(allow_missing_positional = true)]
     struct ExportArgs {
         /// The run: its number, last or last~N.
-        [harmless] run: RunRef,
+        [harmless] #[arg(default_value_t)]
+        run: RunRef,
         /// The file to write.
         [path] #[arg(value_name = "FILE.zip")]
         file: PathBuf,
@@ -104,7 +106,7 @@ options! {
 options! {
     #[derive(Debug, Args)]
     struct ImportArgs {
-        /// An exported run, or a file of --events.
+        /// An exported run, or an event log.
         [path] file: PathBuf,
     }
 }
@@ -112,7 +114,7 @@ options! {
 options! {
     #[derive(Debug, Args)]
     struct MergeArgs {
-        /// Recorded runs or files. No test may be in two of them.
+        /// Two or more runs of the same commit and configuration, with no test in common.
         [path] #[arg(value_name = "RUN", required = true)]
         runs: Vec<RunRef>,
     }
@@ -171,7 +173,7 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
 fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {
     let mut reader = place.open(&RunRef::File(args.file))?;
     let number = record::import(&place.store()?, &mut reader)?;
-    let cut = if reader.state() == RunState::Cut { " It was killed, or its log is cut." } else { "" };
+    let cut = if reader.state() == RunState::Cut { " It was killed, or its log is truncated." } else { "" };
     Console::monochrome().line(&format!("Imported as run {number}.{cut}"));
     Ok(0)
 }

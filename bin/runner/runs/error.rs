@@ -1,7 +1,6 @@
 //! Why a command about recorded runs failed.
 
 use std::io;
-use std::path::PathBuf;
 
 use crate::record::RecordError;
 use crate::report::ReportError;
@@ -16,10 +15,10 @@ pub enum RunsError {
     Record(#[from] RecordError),
     #[error(transparent)]
     Report(#[from] ReportError),
-    #[error("{0} is a file already: only recorded runs can be exported")]
+    #[error("{0} is already a file: only recorded runs can be exported")]
     NotRecorded(String),
-    #[error("{} is a run: name the file for the trace after it", .0.display())]
-    NoTraceFile(PathBuf),
+    #[error("no recorded runs: this directory is not in a test tree; name one with --root")]
+    NoTree,
     #[error("cannot write the output: {0}")]
     Print(#[from] io::Error),
 }
@@ -29,8 +28,8 @@ impl RunsError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::App(error) => error.exit_code(),
-            Self::Record(RecordError::Write(..)) | Self::Print(_) => 5,
-            Self::Record(_) | Self::Report(_) | Self::NotRecorded(_) | Self::NoTraceFile(_) => 2,
+            Self::Record(RecordError::Write(..)) | Self::Report(_) | Self::Print(_) => 5,
+            Self::Record(_) | Self::NotRecorded(_) | Self::NoTree => 2,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use chrono::{DateTime, Local, SecondsFormat, Utc};
+use chrono::{DateTime, SecondsFormat, Utc};
 use clap::Args;
 use flotilla_messages::untrusted::{NAME, SHORT};
 use flotilla_messages::{Summary, shell_words, untrusted_text};
@@ -29,11 +29,14 @@ pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<u8, RunsError> {
     let read =
         |number| ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"));
     let runs: Vec<ListedRun> = store.numbers()?.into_iter().flat_map(read).collect();
+    if place.lacks_tree() {
+        notice!("runner: not in a test tree, so only imported runs are listed; name a tree with --root");
+    }
     if args.json {
         let all: Value = runs.iter().map(ListedRun::json).collect();
         io::stdout().write_all(for_stdout(&format!("{all:#}\n")).as_bytes())?;
     } else if runs.is_empty() {
-        Console::monochrome().line("No run is recorded.");
+        Console::monochrome().line("No recorded runs.");
     } else {
         Console::monochrome().write(runs.iter().map(ListedRun::text).collect::<String>().as_bytes());
     }
@@ -61,7 +64,7 @@ impl ListedRun {
     fn status(&self) -> &'static str {
         match (self.state, self.end.exit_code) {
             (RunState::Running, _) => "running",
-            (RunState::Cut, _) => "cut",
+            (RunState::Cut, _) => "incomplete",
             (RunState::Finished, 0) => "passed",
             (RunState::Finished, 1) => "failed",
             (RunState::Finished, 2) => "empty",
@@ -72,7 +75,7 @@ impl ListedRun {
     /// Formats two lines: when it ran and with which verdicts; where, and what.
     fn text(&self) -> String {
         let Self { number, info, end, .. } = self;
-        let started = self.started.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S");
+        let started = crate::format::time(self.started);
         let stopped = end.summary.stopped.filter(|_| self.state == RunState::Finished);
         let counts = summary_line(&Summary { stopped, ..end.summary });
         let peers = match &end.peers[..] {
@@ -80,17 +83,16 @@ impl ListedRun {
             [peer] => format!(" and {}", untrusted_text(peer, NAME)),
             peers => format!(" and {} peers", peers.len()),
         };
+        let machine = untrusted_text(&info.machine, NAME);
         let origin = match (info.merged, info.imported) {
-            (0, false) => String::new(),
-            (0, true) => "imported, ".to_owned(),
-            (parts, _) => format!("{parts} merged, the first "),
+            (0, false) => format!("on {machine}{peers}"),
+            (0, true) => format!("imported, on {machine}{peers}"),
+            (parts, _) => format!("merged from {parts} shards (first on {machine})"),
         };
         let words = info.argv.iter().skip(1).map(|word| os_string(word));
         let command = untrusted_text(shell_words::words(["runner".into()].into_iter().chain(words)), SHORT);
-        let (status, machine) = (self.status(), untrusted_text(&info.machine, NAME));
-        format!(
-            "{number:>4}  {started}  {status:<7}  {counts}\n      {origin}on {machine}{peers}: {command}\n"
-        )
+        let status = self.status();
+        format!("{number:>4}  {started} UTC  {status:<10}  {counts}\n      {origin}: {command}\n")
     }
 
     fn json(&self) -> Value {

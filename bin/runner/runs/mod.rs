@@ -7,7 +7,7 @@
 //! | `list` | `runner runs list` |
 //! | `replay` | `runner runs replay` |
 //! | `pictures` | `runner runs report` and `runner runs trace` |
-//! | `output` | writes the file of a command |
+//! | `output` | checks and writes the files of commands |
 //! | `error` | why a command failed |
 
 mod cli;

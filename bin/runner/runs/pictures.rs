@@ -7,9 +7,8 @@ use flotilla_actors::Reporter;
 use flotilla_messages::shell_words;
 
 use super::error::RunsError;
-use super::output::write_file;
+use super::output::{title, write_file};
 use super::place::RecordPlace;
-use crate::format;
 use crate::record::{RunReader, RunRef, RunState, os_string};
 use crate::report::{self, AboutRun, Context, HtmlReport, PageChange, PageChanges, Scorer, Timeline};
 use crate::runner::diff::{ChangedTest, Difference, NamedTest, Results};
@@ -17,13 +16,13 @@ use crate::runner::diff::{ChangedTest, Difference, NamedTest, Results};
 options! {
     #[derive(Debug, Args)]
     pub struct ReportArgs {
-        /// The run: its number, last, last~N, an exported run, or a file of --events.
+        /// The run: its number, last, last~N, an exported run, or an event log.
         [path] #[arg(default_value_t)]
         run: RunRef,
-        /// The file to write. It opens from the disk, and needs no network.
+        /// The file to write. It is self-contained and works offline.
         [path] #[arg(long, value_name = "FILE")]
         html: PathBuf,
-        /// Show the differences to this run [default: the latest earlier one with the same command line, else with
+        /// Show the differences from this run [default: the latest earlier one with the same command line, else with
         /// the same configuration].
         [path] #[arg(long, value_name = "RUN")]
         against: Option<RunRef>,
@@ -34,7 +33,7 @@ options! {
     #[derive(Debug, Args)]
     #[command(allow_missing_positional = true)]
     pub struct TraceArgs {
-        /// The run: its number, last, last~N, an exported run, or a file of --events.
+        /// The run: its number, last, last~N, an exported run, or an event log.
         [path] #[arg(default_value_t)]
         run: RunRef,
         /// The file to write, such as trace.json, for ui.perfetto.dev or chrome://tracing.
@@ -71,11 +70,6 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
 
 /// Writes the trace of a run.
 pub fn trace(place: &RecordPlace, args: &TraceArgs) -> Result<u8, RunsError> {
-    // If FILE is forgotten, RUN takes its place, and must not be overwritten.
-    let is_run = !matches!(RunRef::from(args.file.clone().into_os_string()), RunRef::File(_));
-    if is_run || (args.file.is_file() && RunReader::open(&args.file).is_ok()) {
-        return Err(RunsError::NoTraceFile(args.file.clone()));
-    }
     let mut reader = place.open(&args.run)?;
     let mut timeline = timeline(&reader);
     reader.play(&mut |event| timeline.event(event))?;
@@ -94,14 +88,10 @@ fn timeline(reader: &RunReader) -> Timeline {
 fn warn_if_unfinished(reader: &RunReader) {
     let what = match reader.state() {
         RunState::Finished => return,
-        RunState::Running => "still goes on",
-        RunState::Cut => "was killed, or its log is cut",
+        RunState::Running => "is still running",
+        RunState::Cut => "was killed, or its log is truncated",
     };
-    notice!("runner: warning: {} {what}: it is shown as far as it was recorded", reader.name());
-}
-
-fn title(reader: &RunReader) -> String {
-    format!("{} of {} UTC", reader.name(), format::time(reader.started()))
+    notice!("runner: warning: {} {what}: showing what was recorded", reader.name());
 }
 
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser};
 
 use super::error::RunsError;
-use crate::record::{RecordStore, RunReader, RunRef};
+use crate::record::{RecordError, RecordStore, RunReader, RunRef};
 use crate::runner::builds::Builds;
 use crate::runner::cli::Cli;
 use crate::runner::error::AppError;
@@ -59,6 +59,11 @@ impl RecordPlace {
         Ok(self.found.get_or_init(|| RecordStore::beside(&history)).clone())
     }
 
+    /// Whether there is no tree, so that only imported runs are found.
+    pub fn lacks_tree(&self) -> bool {
+        matches!(opening::root(self.root.as_deref(), self.test_root.is_some()), Err(AppError::NoRoot))
+    }
+
     fn history(&self) -> Result<Option<PathBuf>, AppError> {
         let root = match opening::root(self.root.as_deref(), self.test_root.is_some()) {
             Err(AppError::NoRoot) => return Ok(history::cache_directory().map(|dir| dir.join("imported"))),
@@ -78,9 +83,7 @@ impl RecordPlace {
             ..Cli::parse_from(["runner"])
         };
         let settings = app::settings(&mut cli, &root)?;
-        let choices = self.builds.choose(&settings, &root)?;
-        let descriptions = opening::describe(&choices, &opening::options(&root, &settings, Vec::new()))?;
-        Ok(history::place(&descriptions, &root))
+        opening::history_file(&self.builds, &settings, &root)
     }
 
     /// Opens a run. A file needs no tree.
@@ -90,11 +93,14 @@ impl RecordPlace {
     pub fn open(&self, run: &RunRef) -> Result<RunReader, RunsError> {
         let reader = match run {
             RunRef::File(path) => RunReader::open(path)?,
-            recorded => self.store()?.open(recorded)?,
+            recorded => match self.store()?.open(recorded) {
+                Err(RecordError::NoRuns(_)) if self.lacks_tree() => return Err(RunsError::NoTree),
+                reader => reader?,
+            },
         };
         if reader.is_newer() {
             notice!(
-                "runner: warning: {} is from a newer runner: what is new in it is ignored",
+                "runner: warning: {} is from a newer runner: unknown fields and events are ignored",
                 reader.name()
             );
         }

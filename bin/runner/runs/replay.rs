@@ -14,6 +14,7 @@ use flotilla_messages::{Cases, Event, EventKind, Rounds};
 use flotilla_suites::Repeats;
 
 use super::error::RunsError;
+use super::output::{check_output, title};
 use super::place::RecordPlace;
 use crate::record::{RecordError, RunReader, RunRef, RunState};
 use crate::report::{Conformance, Context, Expectations, ReportFiles};
@@ -31,17 +32,17 @@ const LOOK: Duration = Duration::from_millis(100);
 options! {
     #[derive(Debug, Args)]
     pub struct ReplayArgs {
-        /// The run: its number, last, last~N, an exported run, or a file of --events.
+        /// The run: its number, last, last~N, an exported run, or an event log.
         [path] #[arg(default_value_t)]
         run: RunRef,
-        /// If the run still goes on, watch it until it ends.
+        /// If the run is in progress, follow it until it finishes.
         [harmless] #[arg(short, long)]
         follow: bool,
 
         /// How to show progress [default: plain; with --follow, bar on a terminal].
         [harmless] #[arg(short, long, value_name = "STYLE", help_heading = "Output")]
         progress: Option<Progress>,
-        /// Which tests' output to show. That of passed tests is recorded only if the run showed it [default: failed].
+        /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
         [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = "Output")]
         show_output: Option<ShowOutput>,
         /// When to colour output [default: auto].
@@ -92,6 +93,7 @@ options! {
 
 /// Replays a run, and returns its exit code.
 pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
+    args.files().try_for_each(|file| check_output(file))?;
     let mut reader = loop {
         match place.open(&args.run) {
             // Its first line is not written yet.
@@ -99,6 +101,10 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
             reader => break reader?,
         }
     };
+    // `last` may be older than the user thinks.
+    if reader.number().is_some() {
+        notice!("runner: replaying {}", title(&reader));
+    }
     if args.verbose {
         read_cases(place, &args.run, &reader)?;
     }
@@ -118,7 +124,7 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
     reader.check_ended()?;
     if let Some(end) = reader.missing_end() {
         reporters.event(&end, &reader);
-        notice!("runner: {} was killed, or its log is cut", reader.name());
+        notice!("runner: {} was killed, or its log is truncated", reader.name());
     }
     let all_written = actix_rt::System::new().block_on(files.finish(reporters::interrupted()));
     Ok(if all_written { reader.brief().exit_code } else { LOST_REPORT })
@@ -153,6 +159,20 @@ impl ReplayReporters {
 }
 
 impl ReplayArgs {
+    fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        [
+            &self.json_test_results,
+            &self.junitout,
+            &self.write_expectations,
+            &self.conformance,
+            &self.ci_test_completion,
+            &self.flakiness_results,
+            &self.log_test_schedule,
+        ]
+        .into_iter()
+        .flatten()
+    }
+
     /// Returns the options of a run that would give these reports.
     fn of_run(&self) -> (Settings, Control) {
         let settings = Settings {

@@ -8,8 +8,8 @@ use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
 use flotilla_messages::nearest::hint;
 use flotilla_messages::quoted::{PrintedName, unquote};
 
-use super::records::{self, Mention};
 use super::today::TodaysTree;
+use super::{absence, records};
 use crate::printable::{for_stdout, printable_json};
 use crate::record::{RunReader, RunRef};
 use crate::report::why::answer::{MachinesAnswer, TestAnswer};
@@ -44,9 +44,9 @@ const VISIBLE: [&str; 9] =
 
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
-RUN is a number of 'runner runs list', last, last~N or a file [default: the last with TEST].
+RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
 
-Rules, flags and variants are read from today's tree, with the options of the run.
+Rules, flags and variants are read from the current tree, with the options of the run.
 Any option of a run can be given here, to see what it would change.
 
 Exit codes:
@@ -60,7 +60,9 @@ pub fn command() -> Command {
         .name("runner why")
         .bin_name("runner why")
         .override_usage("runner why [OPTIONS] TEST [RUN]\n       runner why [OPTIONS] --peers [RUN]")
-        .about("Explains why a test was skipped, where it ran, what took its time, and since when it fails")
+        .about(
+            "Explains why a test was skipped, where it ran, where the time went, and when it started failing",
+        )
         .after_help(AFTER_HELP)
         .mut_args(|arg| {
             let shown = VISIBLE.contains(&arg.get_id().as_str());
@@ -133,31 +135,53 @@ impl Inquiry {
             if self.run.is_some() { Some(self.named_or_last()?) } else { self.named_or_last().ok() };
         let mut tree = TodaysTree::open(&self.given, reader.as_ref(), text);
         let test = asked_test(text, &tree.as_ref().map(TodaysTree::names).unwrap_or_default())?;
-        let mut answer = TestAnswer { test: test.path.clone(), ..TestAnswer::default() };
-        let mentions =
-            store.map(|store| records::mentions(&store, &test, &mut answer.notes)).unwrap_or_default();
+        let mut answer = TestAnswer { test: test.path.clone(), asked: test.name(), ..TestAnswer::default() };
+        let mentions = store
+            .as_ref()
+            .map(|store| records::mentions(store, &test, &mut answer.notes))
+            .unwrap_or_default();
         let last = reader.as_ref().and_then(RunReader::number);
         let best =
             mentions.iter().max_by_key(|one| (!one.findings.is_empty(), one.number)).map(|one| one.number);
         if self.run.is_none() && best != last {
             let lacking = mentions.iter().find(|one| Some(one.number) == last);
-            answer.notes.extend(
-                lacking.map(|last| format!("The last run ({}) does not have this test.", last.number)),
-            );
+            answer.notes.extend(lacking.zip(reader.as_ref()).map(|(last, run)| {
+                let cause = absence::cause(run, last.state, &test, tree.as_ref().ok());
+                let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                format!("The last run ({}) does not have this test{cause}.", last.number)
+            }));
             reader = best.map(|number| self.place.open(&RunRef::Number(number))).transpose()?;
             tree = TodaysTree::open(&self.given, reader.as_ref(), text);
         }
         match reader {
-            Some(reader) => add_run(&mut answer, reader, &test, mentions)?,
-            None => answer.notes.push("No run is recorded for this build.".into()),
+            Some(mut run) => {
+                add_run(&mut answer, &mut run, &test, mentions)?;
+                if answer.results.is_empty() {
+                    answer.absent = absence::cause(&run, run.state(), &test, tree.as_ref().ok());
+                }
+                // The history knows only the latest change, and only of runs on this build.
+                if let Ok(store) = &store
+                    && run.is_own()
+                    && run.number() == best
+                {
+                    match records::older_changes(store, &run.info().configuration, &test, &answer.results) {
+                        Ok(changes) => answer.history = changes,
+                        Err(error) => answer.notes.push(format!("Left out: {error}")),
+                    }
+                }
+            }
+            None => answer.notes.push("No recorded runs for this build.".into()),
+        }
+        for warning in tree.iter().flat_map(TodaysTree::warnings) {
+            notice!("runner: warning: {warning}");
         }
         answer.today = tree.as_ref().map(|tree| tree.answers(&test)).unwrap_or_default();
         match tree {
             _ if !answer.today.is_empty() => {}
             tree if answer.results.is_empty() => return Err(self.no_such_test(text, &test, tree).into()),
-            Ok(_) => answer.notes.push("Today's tree does not have this test.".into()),
+            Ok(_) => answer.notes.push("The current tree does not have this test.".into()),
             Err(error) => answer.notes.push(format!(
-                "Nothing from today's tree: {}",
+                "Nothing from the current tree: {}",
                 error.to_string().lines().next().unwrap_or_default()
             )),
         }
@@ -178,7 +202,7 @@ impl Inquiry {
     }
 }
 
-/// Returns the test that a text means, given the `names` that it selects in today's tree.
+/// Returns the test that a text means, given the `names` that it selects in the current tree.
 fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
     // A test's own name may end in brackets.
     let printed = PrintedName::of(text).filter(|_| names != [text]);
@@ -201,18 +225,16 @@ fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
     Ok(AskedTest { path, variation: printed.map(|printed| printed.variation.to_owned()) })
 }
 
-/// Adds what a run says, compared with the runs of its configuration before it. A file has none before it.
+/// Adds what a run says, compared with the runs of its configuration before it.
 fn add_run(
     answer: &mut TestAnswer,
-    mut reader: RunReader,
+    reader: &mut RunReader,
     test: &AskedTest,
-    mut all: Vec<Mention>,
+    all: Vec<records::Mention>,
 ) -> Result<(), RunsError> {
-    let (mut results, machines) = records::search(&mut reader, test)?;
-    all.truncate(all.iter().position(|one| Some(one.number) == reader.number()).unwrap_or(0));
-    all.retain(|one| one.configuration == reader.info().configuration);
-    let earlier: Vec<_> = all.into_iter().map(|one| one.findings).collect();
+    let (mut results, machines) = records::search(reader, test)?;
+    let earlier = records::earlier(all, reader, &results);
     results.iter_mut().for_each(|finding| finding.recall(&earlier));
-    (answer.run, answer.results, answer.machines) = (Some(records::label(&reader)), results, Some(machines));
+    (answer.run, answer.results, answer.machines) = (Some(records::label(reader)), results, Some(machines));
     Ok(())
 }

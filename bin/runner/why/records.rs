@@ -1,22 +1,29 @@
 //! Finds a test in recorded runs.
 
-use std::collections::BTreeSet;
-use std::time::UNIX_EPOCH;
+use std::collections::{BTreeSet, HashMap};
+use std::time::{SystemTime, UNIX_EPOCH};
 
+use flotilla_actors::history::{DatabaseError, HistoryReader, KeptTest};
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Cases, EventKind, shell_words};
 
+use super::today::deciding_options;
+use crate::format::date;
 use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use crate::report::why::answer::RunLabel;
 use crate::report::why::finding::{AskedTest, Finding, TestSearch};
 use crate::report::why::machines::MachineParts;
+use crate::runner::test_id::Name;
 
 /// What a recorded run says about a test, without where it ran and why.
 pub struct Mention {
     /// The run's number.
     pub number: u64,
-    /// Its configuration.
-    pub configuration: String,
+    /// How far it is.
+    pub state: RunState,
+    configuration: String,
+    started: SystemTime,
+    is_copy: bool,
     /// Empty if the run does not have the test.
     pub findings: Vec<Finding>,
 }
@@ -28,24 +35,72 @@ pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) 
     let read = |number| {
         let mut reader = store.open(&RunRef::Number(number))?.only_lines_with(name);
         let (findings, _) = search(&mut reader, test)?;
-        Ok((
-            reader.started(),
-            Mention { number, configuration: reader.info().configuration.clone(), findings },
-        ))
+        let state = store.brief(number).map_or(reader.state(), |_| RunState::Finished);
+        let configuration = reader.info().configuration.clone();
+        Ok(Mention {
+            number,
+            state,
+            configuration,
+            started: reader.started(),
+            is_copy: is_copy(&reader),
+            findings,
+        })
     };
     let mut note = |error: RecordError| notes.push(format!("Left out: {error}"));
     let numbers = store.numbers().map_err(&mut note).unwrap_or_default();
     let mut all: Vec<_> =
         numbers.into_iter().filter_map(|number| read(number).map_err(&mut note).ok()).collect();
     // An imported run has a new number, however old it is.
-    all.sort_by_key(|(started, _)| *started);
-    all.into_iter().map(|(_, mention)| mention).collect()
+    all.sort_by_key(|mention| mention.started);
+    all
+}
+
+fn is_copy(run: &RunReader) -> bool {
+    run.info().imported || run.info().merged > 0
+}
+
+/// Returns the findings of the runs of the same configuration before `run`, which has `results`; a file has none before
+/// it. What imported or merged runs repeat counts once.
+pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> Vec<Vec<Finding>> {
+    all.truncate(all.iter().position(|one| Some(one.number) == run.number()).unwrap_or(0));
+    all.retain(|one| one.configuration == run.info().configuration);
+    let key = |finding: &Finding, started: SystemTime| {
+        let (name, duration) = finding.signature();
+        (name, duration.ok_or(started))
+    };
+    let mut seen: HashMap<_, _> = results.iter().map(|one| (key(one, run.started()), is_copy(run))).collect();
+    for Mention { findings, started, is_copy, .. } in &mut all {
+        findings.retain(|one| {
+            seen.insert(key(one, *started), *is_copy).is_none_or(|was_copy| !was_copy && !*is_copy)
+        });
+    }
+    all.into_iter().map(|one| one.findings).collect()
+}
+
+/// Returns the changes of a test's outcome that its latest `results` do not show: the history outlasts the records.
+pub fn older_changes(
+    store: &RecordStore,
+    configuration: &str,
+    test: &AskedTest,
+    results: &[Finding],
+) -> Result<Vec<String>, DatabaseError> {
+    let Some(history) = HistoryReader::open(&store.history())? else { return Ok(Vec::new()) };
+    let line = |KeptTest { id, variation, record }: KeptTest| {
+        let variation = variation.unwrap_or_else(|| Name::of(&id).variation());
+        let is_news = results.is_empty()
+            || results.iter().any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
+        let before = record.changed_from.filter(|_| is_news && test.includes(&variation))?;
+        let (now, since) = (record.last.outcome, date(record.last_change));
+        Some(format!("({variation}) {now} since {since}, {before} before that (from the history)"))
+    };
+    let kept = history.tests(configuration, |kept| Name::of(&kept.id).path == test.path)?;
+    Ok(Vec::from_iter(kept.into_iter().filter_map(line).collect::<BTreeSet<_>>()))
 }
 
 /// Reads a run to its end, and returns what it says about a test and about its machines.
 pub fn search(reader: &mut RunReader, test: &AskedTest) -> Result<(Vec<Finding>, MachineParts), RecordError> {
     let (run, cases) = (label(reader), reader.cases());
-    let mut search = TestSearch::new(test, &run.name, run.commit.as_deref());
+    let mut search = TestSearch::new(test, &run.name, run.commit.as_deref(), deciding_options(reader));
     reader.play(&mut |event| search.event(event, &*cases))?;
     Ok(search.finish())
 }
@@ -61,8 +116,8 @@ pub fn label(reader: &RunReader) -> RunLabel {
         commit: info.commit.clone(),
         command: String::from_utf8_lossy(&shell_words::words(words)).into_owned(),
         incomplete: match reader.state() {
-            RunState::Running => Some("it still goes on"),
-            RunState::Cut => Some("it was killed, or its record is cut"),
+            RunState::Running => Some("still running"),
+            RunState::Cut => Some("it was killed, or its record is truncated"),
             RunState::Finished => None,
         },
     }

@@ -1,4 +1,4 @@
-//! Opens today's tree with the options of a run.
+//! Opens the current tree with the options of a run.
 //!
 //! Opening a suite may run a command that lists its tests, and options choose that command. So of a record that this
 //! user's runner did not write here, only [harmless](Class::Harmless) options count. The others count only while no
@@ -6,11 +6,12 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, Parser};
 use flotilla_messages::shell_words;
-use flotilla_suites::{Options, Products};
+use flotilla_suites::{Options, Products, Wanted};
 
 use crate::options::{Class, Declares, all};
 use crate::record::{RunReader, os_string};
@@ -44,9 +45,14 @@ const OTHER_OPTIONS: [&str; 16] = [
     "keep_compiled",
 ];
 
+/// Options that choose which tests run or where the build is, but change no outcome.
+const CHOOSING_OPTIONS: [&str; 6] =
+    ["variants", "no_variants", "exhaustive_variants", "outdir", "arch", "mode"];
+
 /// The tree, opened for the tests that a text selects.
 pub struct TodaysTree {
     products: Products,
+    options: Options,
     /// The options of the run that it was opened with.
     taken: Vec<OsString>,
     /// Those that it was opened without.
@@ -65,7 +71,7 @@ impl TodaysTree {
     /// # Errors
     /// It cannot be opened even without any of the run's.
     pub fn open(given: &ArgMatches, run: Option<&RunReader>, text: &str) -> Result<Self, AppError> {
-        let options = run.map(|run| options_of(run, given)).unwrap_or_default();
+        let options = run.map(|run| options_of(run, &|arg| !is_given(arg, given))).unwrap_or_default();
         let cli = Cli::command();
         let typed = cli.get_arguments().filter(|arg| is_given(arg, given));
         let typed: Vec<OsString> = typed.flat_map(|arg| rerun::option(arg, given)).collect();
@@ -77,8 +83,8 @@ impl TodaysTree {
                 Cli::try_parse_from(["runner".into()].into_iter().chain(words(true)).chain(typed.clone()));
             let cli = cli.map_err(|error| AppError::Unmatched(error.to_string()))?;
             let may_run_commands = options.iter().all(|one| one.is_harmless || !takes(one));
-            let products = open(cli, text, may_run_commands)?;
-            Ok(Self { products, taken: words(true).collect(), dropped: words(false).collect() })
+            let (products, options) = open(cli, text, may_run_commands)?;
+            Ok(Self { products, options, taken: words(true).collect(), dropped: words(false).collect() })
         };
         let (is_own, any) = (run.is_some_and(RunReader::is_own), |harmless| {
             options.iter().any(|one| one.is_harmless == harmless)
@@ -102,6 +108,19 @@ impl TodaysTree {
     pub fn names(&self) -> Vec<String> {
         let names: BTreeSet<String> = self.products.trees().flat_map(|tree| tree.selected_names()).collect();
         names.into_iter().collect()
+    }
+
+    /// Returns the warnings that a run would print.
+    pub fn warnings(&self) -> Vec<String> {
+        self.products.warnings()
+    }
+
+    /// Whether TESTS that were typed in the directory `here` select a test; `None` if there are none, or they are invalid.
+    pub fn selects(&self, texts: &[OsString], here: PathBuf, path: &str) -> Option<bool> {
+        let texts = opening::texts("TESTS", texts).ok().filter(|texts| !texts.is_empty())?;
+        let options =
+            Options { tests: PrintedNames::selectors(&texts), here: Some(here), ..self.options.clone() };
+        Some(Wanted::read(&options).ok()?.takes(path, |_| ()))
     }
 
     /// Returns the message for a text that selects nothing, if the tree has a similar name.
@@ -132,8 +151,14 @@ fn is_given(arg: &Arg, matches: &ArgMatches) -> bool {
     !arg.is_positional() && matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
 }
 
-/// Returns the options of a run that shape tests, except those that are `given` anew.
-fn options_of(run: &RunReader, given: &ArgMatches) -> Vec<RunOption> {
+/// Returns the options of a run that can change an outcome, each with its value.
+pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
+    let options = options_of(run, &|arg| !CHOOSING_OPTIONS.contains(&arg.get_id().as_str()));
+    options.iter().map(|one| String::from_utf8_lossy(&shell_words::words(&one.words)).into_owned()).collect()
+}
+
+/// Returns the `wanted` ones among the options of a run that shape tests.
+fn options_of(run: &RunReader, wanted: &dyn Fn(&Arg) -> bool) -> Vec<RunOption> {
     let argv = run.info().argv.iter().map(|word| os_string(word));
     let Ok(matches) = Cli::command().try_get_matches_from(argv) else { return Vec::new() };
     let shapes = |arg: &Arg| {
@@ -145,11 +170,11 @@ fn options_of(run: &RunReader, given: &ArgMatches) -> Vec<RunOption> {
         words: rerun::option(arg, &matches),
         is_harmless: declared.iter().any(|one| arg.get_id() == one.field && one.class == Class::Harmless),
     };
-    let counts = |arg: &&Arg| shapes(arg) && is_given(arg, &matches) && !is_given(arg, given);
+    let counts = |arg: &&Arg| shapes(arg) && is_given(arg, &matches) && wanted(arg);
     Cli::command().get_arguments().filter(counts).map(option).collect()
 }
 
-fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<Products, AppError> {
+fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, Options), AppError> {
     // As for --list, no engine is needed, and --untrusted-tree refuses commands.
     cli.list = true;
     let root = opening::root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
@@ -164,7 +189,7 @@ fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<Products, Ap
     options.listings.runner.take_if(|_| !may_run_commands);
     let products = opening::open(&cli.builds.choose(&settings, &root)?, &options, cli.special.repeats(None))?;
     products.find_tests().map_err(|error| AppError::Unreadable(error.to_string()))?;
-    Ok(products)
+    Ok((products, options))
 }
 
 #[cfg(test)]
@@ -174,7 +199,7 @@ mod tests {
     #[test]
     fn the_headings_and_options_that_are_left_out_exist() {
         let cli = Cli::command();
-        for name in OTHER_HEADINGS.into_iter().chain(OTHER_OPTIONS) {
+        for name in OTHER_HEADINGS.into_iter().chain(OTHER_OPTIONS).chain(CHOOSING_OPTIONS) {
             assert!(
                 cli.get_arguments().any(|arg| arg.get_id() == name || arg.get_help_heading() == Some(name)),
                 "{name}"

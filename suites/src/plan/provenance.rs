@@ -81,6 +81,15 @@ pub struct LackedVariants {
     pub because: Cause,
 }
 
+impl LackedVariants {
+    const BY_SUITE: &str = "its suite does not run in them";
+
+    /// Whether the suite lacks these variants, and not just this test or run.
+    pub fn is_by_suite(&self) -> bool {
+        self.because.what == Self::BY_SUITE
+    }
+}
+
 impl Tree {
     /// Returns the full names (`suite/name`) of the selected tests, with those of files that were asked for by name but
     /// that their suite leaves out.
@@ -288,7 +297,7 @@ impl Explained<'_> {
                 Some(by) => {
                     Cause::new(format!("rule '{}' says {}", by.rule, by.outcomes)).at(by.file, by.line)
                 }
-                None => Cause::new("its suite does not run in them"),
+                None => Cause::new(LackedVariants::BY_SUITE),
             };
         }
         let is_selected = tree.variants.iter().take(tree.selected_variants).any(|one| one.name == variant);

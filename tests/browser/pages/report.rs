@@ -116,7 +116,7 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
     assert_shows(browser, "main", &[&total, "built-ins/Array", "ES2015", "cross-realm\t1\t–\t100.0 %"]);
 
     go_to(browser, "timeline");
-    assert_shows(browser, "main", &[&address, "in 1 slot", "got ready"]);
+    assert_shows(browser, "main", &[&address, "in 1 slot", "joined"]);
     browser.press("/");
     browser.type_text("array/only-strict");
     browser.press("Enter");

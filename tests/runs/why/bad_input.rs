@@ -11,7 +11,7 @@ fn a_wrong_name_gets_a_near_one() {
     let tree = Fixture::with(&[("array-sort", ""), ("removed", ""), ("other", "")]);
     run(&tree, &[], 0);
     fs::remove_file(tree.path("test/mjsunit/removed.js")).unwrap();
-    says(&tree, &["mjsunit/removed"], &["Today's tree does not have this test", "PASS"]);
+    says(&tree, &["mjsunit/removed"], &["The current tree does not have this test", "PASS"]);
     for (args, error) in [
         (&["mjsunit/aray-sort"][..], "did you mean 'mjsunit/array-sort'?"),
         (&["array-sort"], "did you mean 'mjsunit/array-sort'?"),
@@ -19,6 +19,7 @@ fn a_wrong_name_gets_a_near_one() {
         (&["mjsunit/other (stres)"], "has no such variant"),
         (&["mjsunit"], "matches 2 tests; name one: mjsunit/array-sort, mjsunit/other"),
         (&["mjsunit/other", "9"], "there is no run 9"),
+        (&["mjsunit/other", "latest"], "a run is a number from"),
         (&["--peers", "1", "1"], "at most one RUN"),
         (&[], "expected one TEST"),
     ] {
@@ -56,12 +57,16 @@ fn a_run_that_goes_on_or_was_killed_and_a_damaged_record_are_said_to_be() {
     let tree = Fixture::with(&[("a", "exec sleep 100")]);
     let mut running = tree.start(&["--variants=default"]);
     until("the test is placed", || says(&tree, &["mjsunit/a"], &[]).contains("where this machine"));
-    says(&tree, &["mjsunit/a"], &["(it still goes on)", "NO VERDICT"]);
+    says(&tree, &["mjsunit/a"], &["(still running)", "NO VERDICT"]);
     running.kill().unwrap();
     running.wait().unwrap();
     until("nothing is left", || tree.processes().is_empty());
     tree.file("out/.flotilla/history.runs/2.ndjson.zst", "rubbish\n");
-    says(&tree, &["mjsunit/a"], &["Left out: cannot read", "Run 1 ", "its record is cut", "NO VERDICT"]);
+    says(
+        &tree,
+        &["mjsunit/a"],
+        &["Left out: cannot read", "Run 1 ", "its record is truncated", "NO VERDICT"],
+    );
     assert_eq!(subcommand(&tree, &["why", "mjsunit/a", "2"]).code(), Some(2));
 }
 

@@ -85,6 +85,7 @@ fn ran_here_though_peers_were_there() {
     let confirmed = format!("this machine: to confirm the outcome from {name}");
     says(&tree, &["mjsunit/d"], &["PASS on this machine", &confirmed, &format!("but not on {name}")]);
     says(&tree, &["mjsunit/a"], &["PASS on this machine", "no peer was ready then"]);
+    says(&tree, &["--peers"], &["1 of its results had to be confirmed"]);
     says(&tree, &["--peers"], &[&format!("differs {name}: as expected here, but not there: mjsunit/d")]);
 }
 

@@ -13,14 +13,13 @@ fn tree(status: &str) -> Fixture {
 fn skipped_by_a_rule() {
     let tree = tree("[[ALWAYS, {\n# BUG(7)\n'a*': [SKIP],\n}]]");
     let today = "skipped SKIP by rule 'a*', test/mjsunit/mjsunit.status:3 # BUG(7)";
-    says(&tree, &["test/mjsunit/a.js"], &["No run is recorded", "mjsunit/a in today's tree", today]);
+    says(&tree, &["test/mjsunit/a.js"], &["No recorded runs", "mjsunit/a in the current tree", today]);
     run(&tree, &[], 0);
     // The rule is gone since.
     tree.status("[]");
-    let then =
-        "mjsunit/a: SKIPPED\n because rule 'a*' (ALWAYS), test/mjsunit/mjsunit.status:3; --run-skipped";
+    let then = "mjsunit/a: SKIPPED\n reason rule 'a*' (ALWAYS), test/mjsunit/mjsunit.status:3; --run-skipped";
     let text = says(&tree, &["mjsunit/a"], &[then]);
-    assert!(text.split_once("today's tree").unwrap().1.contains("expects PASS"), "{text}");
+    assert!(text.split_once("the current tree").unwrap().1.contains("expects PASS"), "{text}");
 }
 
 #[test]
@@ -30,7 +29,7 @@ fn skipped_by_a_variant() {
     let today = "skipped (stress) SKIP by rule 'b' if variant == stress, test/mjsunit/mjsunit.status:2";
     says(&tree, &["mjsunit/b"], &["b (default): PASS", "b (stress): SKIPPED", today, "runs in default\n"]);
     let lacks = "not in stress: rule 'a' says FAIL, NO_VARIANTS, test/mjsunit/mjsunit.status:1";
-    says(&tree, &["mjsunit/a (stress)"], &["not in the record of this run", lacks]);
+    says(&tree, &["mjsunit/a (stress)"], &["a (stress): no result in this run", lacks]);
     says(&tree, &["mjsunit/b (future)"], &["not in future: not selected (--variants)"]);
 }
 
@@ -64,7 +63,7 @@ fn skipped_because_the_build_has_no_i18n() {
 fn left_out_by_a_host() {
     let tree = test262::checkout();
     run(&tree, &["language/agent", "built-ins/Array/raw"], 0);
-    let then = "test262/language/agent: SKIPPED\n because the built-in shell has no agents";
+    let then = "test262/language/agent: SKIPPED\n reason the built-in shell has no agents";
     says(&tree, &["language/agent"], &[then, "(host builtin), conf/hosts/builtin.toml:"]);
     let line =
         json(&tree, &["language/agent"])["today"][0]["instances"][0]["skipped"]["line"].as_u64().unwrap();
@@ -99,7 +98,18 @@ fn each_flag_has_its_file_and_line() {
             "--mine from the test, test/own/x.js:2",
             "--all from the suite, test/own/suite.toml:4",
             "retries = 2 by rule 'x', test/own/suite.toml:6",
-            "its suite does not run in them",
         ],
     );
+    says(&tree, &["own/x (stress)"], &["its suite does not run in them"]);
+    assert!(!says(&tree, &["own/x"], &[]).contains("not in"));
+}
+
+#[test]
+fn a_run_without_the_test_says_why() {
+    let tree = tree("[]");
+    run(&tree, &["mjsunit/b"], 0);
+    says(&tree, &["mjsunit/a"], &["reason the run selected other tests"]);
+    says(&tree, &["mjsunit/b (stress)"], &["reason the run did not select this variant, only default"]);
+    run(&tree, &["--exclude", "mjsunit/a"], 0);
+    says(&tree, &["mjsunit/a"], &["reason it was left out by --exclude mjsunit/a"]);
 }

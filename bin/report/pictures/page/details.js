@@ -45,11 +45,15 @@ function attemptEvidence(attempt) {
   return h(
     "div.stack",
     h(`p.note.${toneOf(attempt.verdict)}`, attempt.message),
-    attempt.difference && block("Difference", differenceLines(attempt.difference)),
+    attempt.difference && block("Diff", differenceLines(attempt.difference)),
     attempt.stderr && block("Standard error", coloured(attempt.stderr)),
     attempt.stdout && block("Standard output", coloured(attempt.stdout)),
     attempt.command &&
-      block("Command", attempt.command, h("button", { onclick: copyBlock, "aria-live": "polite" }, "Copy")),
+      block(
+        "Command",
+        wholeWords(attempt.command),
+        h("button", { onclick: copyBlock, "aria-live": "polite" }, "Copy"),
+      ),
   );
 }
 

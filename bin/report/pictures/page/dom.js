@@ -47,6 +47,11 @@ function breakable(path) {
   return path.split(/(?<=\/)/).map((part) => [part, h("wbr")]);
 }
 
+/** Keeps the lines of a command from breaking at the hyphens of its options. */
+function wholeWords(command) {
+  return command.split(/(?<!\S)('?-[\w-]{1,32})/).map((part, index) => (index % 2 ? h("span.option", part) : part));
+}
+
 function searchField(value, oninput) {
   return h("input", {
     type: "search",

@@ -95,7 +95,7 @@ document.getElementById("fallback").replaceWith(
     "footer.wrap",
     h(
       "dl",
-      data.facts.map(([name, value]) => [h("dt", name), h("dd", value)]),
+      data.facts.map(([name, value]) => [h("dt", name), h("dd", wholeWords(value))]),
     ),
   ),
 );

@@ -63,9 +63,9 @@ function slowestView(view) {
     view.element,
     h(
       "p",
-      `The processes of ${counted(slowest.length, "test")} took `,
+      `${counted(slowest.length, "test")} took `,
       h("strong", duration(sum(slowest, (test) => test.time))),
-      " together, with reruns.",
+      " in total, including reruns.",
     ),
     h(
       "div.columns",

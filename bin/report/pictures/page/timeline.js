@@ -55,7 +55,7 @@ class Timeline {
         this.#range,
         button("−", "Zoom out", () => this.#zoom(2)),
         button("+", "Zoom in", () => this.#zoom(0.5)),
-        button("All", "Show all of the run", () => this.#show(0, this.#length)),
+        button("All", "Show the whole run", () => this.#show(0, this.#length)),
       ),
     );
   }
@@ -277,7 +277,7 @@ function timelineLegend() {
     known: "failed as expected",
     neutral: "skipped or not counted",
   };
-  const ofPeers = machines.length > 1 && { transfer: "getting ready", loss: "left the run" };
+  const ofPeers = machines.length > 1 && { transfer: "joining", loss: "left the run" };
   return h(
     "div.status",
     h(
