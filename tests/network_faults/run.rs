@@ -176,7 +176,7 @@ impl Run {
         let mut told: Vec<String> = results["results"].as_array().unwrap().iter().map(names).collect();
         told.sort();
         failed.sort();
-        assert_eq!(told, failed);
+        assert_eq!(told, failed, "{:#?}\n{}", ended.told(), ended.complaints);
         assert_eq!(results["test_total"], ended.verdicts.len());
     }
 }
