@@ -514,7 +514,10 @@ async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
     };
     let (ran, ()) = tokio::join!(Ran::of(options, &tree), change);
     assert_eq!(ran.summary().exit_code(), 0);
-    let said = ran.notices().into_iter().find(|notice| notice.starts_with("peer1 is not used: "));
+    let said = ran
+        .notices()
+        .into_iter()
+        .find(|notice| notice.starts_with("peer1 gets the inputs as they are now: "));
     assert!(said.unwrap().contains("data: it has changed since the run began"), "{said:?}");
     cluster.end().await;
 }
