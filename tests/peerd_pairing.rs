@@ -181,7 +181,10 @@ fn revoking_a_machine_by_name_tells_both_sides_what_has_changed() {
         peer["reason"] == "no longer trusts this machine" && peer["trusts_me"] == false
     });
     let mut person = Person::types(beta, &["pair"]);
-    until("it is told", || person.screen().contains("does not trust this machine: alpha (10.78.0.1)"));
+    let said = ["does not trust this machine: ", "Already paired"];
+    until("it is told", || said.iter().any(|text| person.screen().contains(text)));
+    // Any of its addresses will do.
+    assert!(person.screen().contains("does not trust this machine: alpha ("), "{}", person.screen());
     assert!(!person.screen().contains("Already paired"), "{}", person.screen());
     alpha.done(&command.split(' ').skip(1).collect::<Vec<_>>());
     alpha.until_sees("gamma is kept", gamma, usable);
