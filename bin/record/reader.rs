@@ -156,7 +156,7 @@ impl RunReader {
         self.start.format.minor > FORMAT.minor
     }
 
-    /// Why there is no further event, once there is none.
+    /// Why reading has stopped.
     pub fn state(&self) -> RunState {
         self.state
     }
@@ -190,7 +190,7 @@ impl RunReader {
         self.progress.status(Moment { instant, at })
     }
 
-    /// Passes on all events that there are now. The last one is always the end of the run: if the log has none,
+    /// Passes on all available events. The last one is always the end of the run: if the log has none,
     /// [one that says so](Self::missing_end).
     ///
     /// # Errors
@@ -203,7 +203,7 @@ impl RunReader {
         Ok(())
     }
 
-    /// Returns an end for a log that has none, so that no report takes it for a whole run.
+    /// Returns a final event for an incomplete log, so that no report shows it as a complete run.
     pub fn missing_end(&mut self) -> Option<Event> {
         let reason = match self.state {
             RunState::Finished => return None,

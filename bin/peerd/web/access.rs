@@ -61,7 +61,7 @@ impl Access {
     }
 
     /// The secret by which an open page recognizes this server. Unlike the cookie, the browser never sends it, so
-    /// whoever takes the port later does not learn it.
+    /// a process that takes the port later cannot learn it.
     pub fn proof(&self, place: &str) -> String {
         // No place contains a slash, so this is nobody's cookie.
         self.signature(&format!("{place}/proof")).to_string()

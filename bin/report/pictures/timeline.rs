@@ -116,7 +116,7 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Creates the timeline of a runner on this machine, with so many job slots if that is known.
+    /// Creates the timeline of a runner on this machine, with its number of job slots, if known.
     pub fn new(machine: String, jobs: Option<usize>) -> Self {
         Self {
             local: (machine, jobs),

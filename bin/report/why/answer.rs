@@ -26,7 +26,7 @@ pub struct RunLabel {
     pub commit: Option<String>,
     /// Its command line.
     pub command: String,
-    /// Why the record has no end, if it has none.
+    /// Why the record is incomplete, if it is.
     pub incomplete: Option<&'static str>,
 }
 

@@ -37,7 +37,7 @@ impl AskedTest {
             .map_or_else(|| self.path.clone(), |variation| format!("{} ({variation})", self.path))
     }
 
-    /// Whether an instance is meant. `default` includes `default, strict`; a test that is skipped as a whole has none.
+    /// Whether an instance matches. `default` includes `default, strict`; a test that is skipped as a whole has none.
     pub fn includes(&self, variation: &str) -> bool {
         let fits = |asked: &String| {
             variation.strip_prefix(asked).is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
