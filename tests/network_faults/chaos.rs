@@ -7,7 +7,8 @@
 //!
 //! Without the first variable there are two runs. The third spreads them over fleets that work at the same time. Prints
 //! for each run its seed, its faults and its number of verdicts, in total and by place. Equal seeds give equal faults at
-//! equal numbers of verdicts; how the machines react may differ.
+//! equal numbers of verdicts; how the machines react may differ. `FLOTILLA_CHAOS_WITH=Sleep,Slow` skips the seeds that
+//! lack one of these faults.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -26,6 +27,8 @@ use crate::wire::Lossy;
 const TESTS: usize = 120;
 /// Number of runs, unless `FLOTILLA_CHAOS_RUNS` sets it.
 const RUNS: u64 = 2;
+/// Ends the search for seeds with faults that do not exist, or never meet.
+const MOST_SEEDS: u64 = 10_000_000;
 /// Size of each peer's disk in MiB.
 const DISK: u32 = 24;
 /// Longer than a link survives.
@@ -314,7 +317,13 @@ fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
 #[test]
 fn many_runs_with_random_faults_lose_nothing() {
     let first = setting("FLOTILLA_CHAOS_SEED").unwrap_or(0);
-    let seeds = Mutex::new(first..first + setting("FLOTILLA_CHAOS_RUNS").unwrap_or(RUNS));
+    let wanted = std::env::var("FLOTILLA_CHAOS_WITH").unwrap_or_default();
+    let is_wanted = |seed: &u64| {
+        let faults = format!("{:?}", plan(&mut fastrand::Rng::with_seed(*seed)));
+        wanted.split(',').all(|fault| faults.contains(fault))
+    };
+    let runs = setting("FLOTILLA_CHAOS_RUNS").unwrap_or(RUNS) as usize;
+    let seeds = Mutex::new((first..first + MOST_SEEDS).filter(is_wanted).take(runs));
     let one_fleet = || series(|| seeds.lock().unwrap().next());
     let results = std::thread::scope(|scope| {
         let others: Vec<_> =

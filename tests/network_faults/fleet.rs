@@ -1,6 +1,7 @@
 //! The runner's own machine and its peers.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::process::{Child, Stdio};
 
 use flotilla_messages::for_tests::skipped;
@@ -105,7 +106,11 @@ impl Fleet {
     pub fn until_free(&self) {
         for peer in &self.peers {
             support::until(&format!("{} is free", peer.name), || {
-                fs::read_dir(peer.machine.path("work/tmp")).is_ok_and(|left| left.count() == 0)
+                match fs::read_dir(peer.machine.path("work/tmp")) {
+                    Ok(left) => left.count() == 0,
+                    // A daemon removes it when it opens its store, and creates it when it lays out a job.
+                    Err(error) => error.kind() == ErrorKind::NotFound,
+                }
             });
         }
     }

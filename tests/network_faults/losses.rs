@@ -21,6 +21,18 @@ fn tests_pass_although_all_peers_are_killed_twice() {
     run.end().is_right(&known);
 }
 
+/// Regression: the first dial to each peer failed, so the run ended at once and no test had a verdict.
+#[test]
+fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
+    let Some(fleet) = Fleet::start() else { return };
+    let known = Known::of(8, "exit 0");
+    fleet.bridge.plug(&fleet.own.name, false);
+    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
+    run.reaches(|run| fleet.peers.iter().all(|peer| run.says(&[&format!("{} is not used", peer.name)])));
+    fleet.bridge.plug(&fleet.own.name, true);
+    run.end().is_right(&known);
+}
+
 /// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are the measured scene.
 #[test]
 #[ignore = "takes five minutes: .ci/full"]

@@ -473,9 +473,12 @@ impl Core {
         // A peer that never answered is most likely switched off. One that answered may return, and one that has moved
         // was dialled at the wrong address.
         let seen = peer.known || answered || peer.moved || (key.is_some() && peer.dials > 1);
+        // The daemon vouches for a peer with a key, but notices an outage only after seconds. Without this, one failed
+        // dial to each peer would end the run.
+        let is_vouched_for = !seen && has_nobody && key.is_some();
         let is_absent = has_nobody && time_left.map_or(peer.dials > MOST_DIALS_ALONE, |left| left.is_zero());
         let enough = self.alone && (is_absent || peer.fruitless_joins >= MOST_FRUITLESS_JOINS);
-        if again && seen && !enough {
+        if again && (seen || is_vouched_for) && !enough {
             peer.state = PeerState::Pausing;
             let restarting = !joined && peer.left.as_ref().is_some_and(|(then, _)| since(*then) < RESTARTING);
             let pause = if restarting { FIRST_PAUSE } else { pause(peer.dials) };
@@ -483,6 +486,9 @@ impl Core {
             log::info!("reconnecting to {name} in {:.1} s: {reason}", pause.as_secs_f32());
             if joined {
                 peer.left = Some((now, reason.clone()));
+                effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
+            } else if is_vouched_for {
+                effects.push(Effect::Notice(format!("{name} is not used for now: {reason}")));
                 effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
             } else if !peer.known {
                 effects.push(idle(&name, reason));

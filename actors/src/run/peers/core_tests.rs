@@ -87,6 +87,18 @@ fn a_peer_that_never_answered_is_given_up_immediately() {
     }
 }
 
+/// Regression: one failed dial ended the run.
+#[test]
+fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
+    let mut world = World::new(true, Some(KEY));
+    assert_eq!(notices(&world.over(None, false, true)), ["bob is not used for now: reset"]);
+    let last = (2..100).find(|_| {
+        assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
+        matches!(world.over(None, false, true)[..], [.., Effect::NoneLeft { .. }])
+    });
+    assert_eq!(last, Some(MOST_DIALS_ALONE + 1));
+}
+
 #[test]
 fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
     let mut world = World::new(true, Some(KEY));
