@@ -1,10 +1,11 @@
-//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper and the job host.
+//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job host, and
+//! the preparation of a test.
 
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use flotilla_actors::execution::{job_host, reaper};
+use flotilla_actors::execution::{job_host, preparation, reaper};
 
 use crate::shell;
 
@@ -42,6 +43,7 @@ pub fn run(words: &[OsString]) -> Option<ExitCode> {
         SHELL => Some(run_shell(rest)),
         REAPER => Some(reaper::main(rest.first().and_then(|run| run.to_str()).unwrap_or(""))),
         JOB_HOST => Some(job_host::main(rest)),
+        preparation::OPTION => Some(preparation::main(rest)),
         _ => None,
     }
 }

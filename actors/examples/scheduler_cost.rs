@@ -101,7 +101,14 @@ impl Simulation<'_> {
     /// Returns the simulated time of the run, as a multiple of the ideal.
     fn run(mut self, executors: u32) -> f64 {
         let slots = executors * SLOTS as u32;
-        let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: id };
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: id,
+        };
         let tests: Vec<Entry> = (0..u64::from(slots) * TESTS_PER_SLOT).map(entry).collect();
         tests.chunks(1024).for_each(|batch| self.handle(Input::Found(batch.to_vec())));
         self.handle(Input::AllFound);

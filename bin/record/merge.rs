@@ -144,7 +144,7 @@ impl Merger {
         let Some(mut end) = self.end.take() else { return Ok(None) };
         let counts = CountsForm::sum(&self.counts).counts;
         end.skipped = self.skipped.len() as u64 + counts.skipped;
-        end.exit_code = end.summary(counts).exit_code().max(end.omissions.fail.into());
+        end.exit_code = end.summary(counts).exit_code().max(end.omissions.exit_code());
         Ok(Some(LineBody::RunFinished(end)))
     }
 
@@ -226,6 +226,9 @@ impl Merger {
         all.timeout_fails |= end.timeout_fails;
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);
+        if all.omissions.refused.is_empty() {
+            all.omissions.refused.clone_from(&end.omissions.refused);
+        }
         all.omissions.fail |= end.omissions.fail;
         all.omissions.not_understood = all.omissions.not_understood.max(end.omissions.not_understood);
     }

@@ -18,6 +18,7 @@
 //! | dots | `styles/dots.rs` |
 //! | verbose, ci | `styles/verbose.rs` |
 //! | stream | `styles/stream.rs` |
+//! | tap, `--logfile` | `styles/tap.rs` |
 //! | the first lines of a run | `extras/header.rs` |
 //! | the last lines of a run | `extras/ending.rs` |
 //! | `-v` | `extras/commands.rs` |
@@ -90,4 +91,5 @@ pub use styles::compact::Compact;
 pub use styles::dots::Dots;
 pub use styles::plain::Plain;
 pub use styles::stream::Stream;
+pub use styles::tap::Tap;
 pub use styles::verbose::Verbose;

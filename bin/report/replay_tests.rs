@@ -227,6 +227,8 @@ fn other_kinds(
         Why::Share { expected: Some(time) },
         Why::Heavy,
         Why::Group,
+        Why::Serial,
+        Why::Alone,
         Why::TakenOver { from: place() },
         Why::Late { at: place(), since: time },
         Why::Lost { at: place(), reason: text() },

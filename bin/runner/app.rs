@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use flotilla_messages::{Cases, Entry, RunHeader};
 use flotilla_suites::expectations::may_be_plain_list;
-use flotilla_suites::{Description, FilterFacts, Listings, OpenError, Options, Products, TestFilter, Wanted};
+use flotilla_suites::{
+    Description, FilterFacts, Listings, NodeOptions, OpenError, Options, Products, TestFilter, Wanted,
+    is_node,
+};
 
 use crate::record::RecordStore;
 use crate::report::{Console, random_order};
@@ -26,7 +29,7 @@ use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
 use crate::runner::unstarted::Unstarted;
-use crate::runner::{choosing, list, overview, rerun, subcommand};
+use crate::runner::{choosing, list, node, overview, rerun, subcommand};
 
 /// Runs the command line. Returns the exit code.
 pub fn main(cli: Cli) -> u8 {
@@ -48,11 +51,14 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     }
     let logs = EventLogs::new(cli.control.events.as_deref()).map_err(run::Error::from)?;
     let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
+    let notes = cli.node.notes(&cli.settings, &root)?;
     let mut settings = settings(&mut cli, &root)?;
     if left_out::are_for_any_suite(&cli.tests) {
         settings.missing.get_or_insert(OnMissing::Skip);
     }
-    for note in cli.legacy.notes(cli.framework == Some(settings::Framework::NumFuzzer)) {
+    for note in
+        cli.legacy.notes(cli.framework == Some(settings::Framework::NumFuzzer)).into_iter().chain(notes)
+    {
         notice!("runner: {note}");
     }
     if cli.legacy.download_data || cli.legacy.download_data_only {
@@ -87,6 +93,7 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
         check_events(path, &left_out::test_root(&root, &settings))
             .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
     }
+    node::prepare_temp_dir(&mut settings, &root)?;
     let unstarted = Unstarted::new(&settings, &cli.control, &cli.builds, &root, logs.clone());
     let interrupted = unstarted.clone();
     let signals = SignalWatch::start(move |reason| interrupted.interrupted(reason))?;
@@ -156,6 +163,7 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
         (settings.no_variants, settings.exhaustive_variants) = (false, false);
         settings.variants = Some(variants);
     }
+    node::complete(&mut settings, root);
     if cli.special.is_stress() {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(0));
     }
@@ -223,11 +231,16 @@ struct Chosen {
     facts: Arc<FilterFacts>,
     /// The tests of `--rerun-failed`.
     rerun: Option<LastRun>,
+    /// The full names of the tests of `--flaky-from-history`.
+    flaky: Vec<String>,
 }
 
 impl Chosen {
     fn read(cli: &Cli, settings: &Settings, root: &Path) -> Result<Self, AppError> {
-        if cli.choosing.filter.is_empty() && cli.control.rerun_failed.is_none() {
+        if cli.choosing.filter.is_empty()
+            && cli.control.rerun_failed.is_none()
+            && !settings.flaky_from_history
+        {
             return Ok(Self::default());
         }
         let options = options_of_run(cli, settings, root)?;
@@ -248,7 +261,12 @@ impl Chosen {
                 Some(again::failed_in(RecordStore::beside(&history).open(run)?)?)
             }
         };
-        Ok(Self { filters, facts, rerun })
+        let flaky = match settings.flaky_from_history && is_node(root) {
+            true if settings.no_history => return Err(AppError::NoFlakyHistory),
+            true => history::flaky_names(&describe(&choices, &options)?, root, settings)?,
+            false => Vec::new(),
+        };
+        Ok(Self { filters, facts, rerun, flaky })
     }
 }
 
@@ -277,6 +295,7 @@ fn once(
         // The names of an earlier run's tests are known, so that no other suite is read.
         recalled: rerun.map(LastRun::names).unwrap_or_default(),
         listings: Listings { end: round.deadline.end(), ..options.listings.clone() },
+        node: NodeOptions { known_flaky: chosen.flaky.clone(), ..options.node.clone() },
         ..options
     };
     let tree = open(&choices, &options, cli.special.repeats(settings.random_seed))?;
@@ -301,7 +320,7 @@ fn once(
     if matches!(purpose, Purpose::Look) {
         let keys = rerun.as_ref().map(LastRun::keys);
         let selected = list::Selected { keys: keys.as_ref(), names: &printed_names };
-        return look(cli, &tree, selected).map(|()| 0).map_err(AppError::List);
+        return look(cli, &tree, selected).map(|()| left_out::least_exit_code(&tree)).map_err(AppError::List);
     }
     let mut cases = in_named_variants(&tree, printed_names);
     if let Some(last) = &rerun {

@@ -12,6 +12,7 @@ use crate::runner::builds::Builds;
 use crate::runner::choosing::Choosing;
 use crate::runner::control::Control;
 use crate::runner::legacy::Legacy;
+use crate::runner::node::Node;
 use crate::runner::settings::{Framework, ListFormat, Settings};
 use crate::runner::special::Special;
 use crate::runner::test262::Test262;
@@ -24,6 +25,7 @@ TESTS can be
   'webkit/fast/*', '*array*'     a glob
   d8_default                     a group of suites that the tree defines
   test/mjsunit/array-sort.js     the path of a test or directory
+  fs, 'parallel/test-(fs|os)-*'  in Node.js: a subsystem, or regular expressions
 
 Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
 
@@ -112,6 +114,10 @@ options! {
         /// Options for a plain checkout of test262.
         [group] #[command(flatten)]
         pub test262: Test262,
+
+        /// Options for a checkout of Node.js.
+        [group] #[command(flatten)]
+        pub node: Node,
 
         /// List tests instead of running them. Some suites run a command for that, which -v prints.
         [harmless] #[arg(long, help_heading = "Listing")]

@@ -188,9 +188,11 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     settings.test_root = settings.test_root.map(absolute);
     settings.expectations = settings.expectations.into_iter().map(absolute).collect();
     settings.shell_dir = settings.shell_dir.map(absolute);
+    settings.temp_dir = settings.temp_dir.map(absolute);
     // Either a file, or the name of a kind of host.
     let host = settings.host.map(|host| {
-        match !flotilla_suites::Host::is_kind(&host) && Path::new(&host).is_file() {
+        let is_kind = flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
+        match !is_kind && Path::new(&host).is_file() {
             true => text("host", absolute(host.into())),
             false => Ok(host),
         }

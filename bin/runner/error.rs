@@ -11,6 +11,7 @@ use crate::options::ConfigError;
 use crate::record::RecordError;
 use crate::runner::builds::BuildsError;
 use crate::runner::debugger::DebuggerError;
+use crate::runner::node::NodeError;
 use crate::runner::owners::ForeignTree;
 use crate::runner::run;
 use crate::runner::special::SpecialError;
@@ -55,8 +56,12 @@ pub enum AppError {
     NoListName(PathBuf),
     #[error("will not write to '{}': {}", .0.display(), .1)]
     WrongOutput(PathBuf, &'static str),
-    #[error("--conformance works only in a checkout of test262 itself")]
+    #[error("--conformance works only in a checkout of test262 or Node.js")]
     NoConformance,
+    #[error("--flaky-from-history needs the history, which --no-history turns off")]
+    NoFlakyHistory,
+    #[error(transparent)]
+    Node(#[from] NodeError),
     #[error("invalid shard {run} of {count} ({from})")]
     Shard { run: String, count: String, from: &'static str },
     #[error("{0}")]
@@ -145,6 +150,7 @@ impl AppError {
             | Self::Foreign(_)
             | Self::Config(ConfigError::OtherOwner { .. })
             | Self::NoData(_)
+            | Self::Node(NodeError::TempDir { .. })
             | Self::Unreadable(_)
             | Self::Engine(_)
             | Self::History(_)

@@ -176,6 +176,21 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
     Ok((any || !unrun.is_empty()).then_some(LastRun { failed, unrun, ..LastRun::default() }))
 }
 
+/// The full names of the tests that are flaky in this configuration; none if there is no history yet.
+///
+/// # Errors
+/// [`DatabaseError`].
+pub fn flaky_names(
+    descriptions: &[Description],
+    root: &Path,
+    settings: &Settings,
+) -> Result<Vec<String>, DatabaseError> {
+    let reader = place(descriptions, root).map(|path| HistoryReader::open(&path)).transpose()?.flatten();
+    let Some(reader) = reader else { return Ok(Vec::new()) };
+    let tests = reader.tests(&configuration(descriptions, settings), |test| test.record.is_flaky())?;
+    Ok(tests.iter().map(|test| Name::of(&test.id).path.to_owned()).collect())
+}
+
 /// The configurations that have a history in this file.
 ///
 /// # Errors
@@ -251,12 +266,19 @@ pub fn configuration(descriptions: &[Description], settings: &Settings) -> Strin
         (settings.gc_stress, "--gc-stress"),
         (settings.random_gc_stress, "--random-gc-stress"),
         (settings.no_harness, "--no-harness"),
+        (settings.worker, "--worker"),
+        (settings.expect_fail, "--expect-fail"),
+        (settings.check_deopts, "--check-deopts"),
     ];
     let switches = switches.into_iter().filter_map(|(on, name)| on.then_some(name.to_owned()));
     let prefix = settings.command_prefix.iter().filter(|prefix| !prefix.is_empty());
     let prefix = prefix.map(|prefix| format!("--command-prefix={prefix}"));
     let secrets = secrets(settings);
-    let typed = prefix.chain(settings.extra_flags.iter().cloned()).map(|word| secrets.redact(&word));
+    let prefix =
+        prefix.chain(settings.special_command.iter().map(|words| format!("--special-command={words}")));
+    let typed = prefix
+        .chain(settings.extra_flags.iter().chain(&settings.node_args).cloned())
+        .map(|word| secrets.redact(&word));
     for word in switches.chain(typed) {
         text.push(' ');
         text.push_str(&word);

@@ -195,7 +195,10 @@ fn chooses(cli: &Cli) -> bool {
     let Settings { arch, mode, shell, isolates, gc_stress, no_harness, command_prefix, extra_flags, .. } =
         &cli.settings;
     let any = [arch, mode, shell, command_prefix].into_iter().any(Option::is_some);
-    any || cli.builds.any() || *isolates || *gc_stress || *no_harness || !extra_flags.is_empty()
+    let Settings { worker, expect_fail, check_deopts, node_args, special_command, .. } = &cli.settings;
+    let of_node =
+        *worker || *expect_fail || *check_deopts || !node_args.is_empty() || special_command.is_some();
+    any || cli.builds.any() || *isolates || *gc_stress || *no_harness || !extra_flags.is_empty() || of_node
 }
 
 /// Whether a list of this kind has this record.

@@ -10,6 +10,7 @@ use flotilla_actors::Reporter;
 use flotilla_messages::{Event, EventKind, SkippedTest, shell_words};
 use flotilla_suites::{Products, Unmatched};
 
+use crate::printable::on_one_line;
 use crate::record::Omissions;
 use crate::report::Console;
 use crate::runner::data;
@@ -67,6 +68,9 @@ pub fn before_run(tree: &Products, selectors: &[OsString]) {
     for warning in tree.warnings() {
         notice!("runner: warning: {warning}");
     }
+    for reason in tree.refused() {
+        notice!("runner: {reason}");
+    }
     let missing = tree.missing();
     if are_for_any_suite(selectors) && !missing.is_empty() {
         let suites: BTreeSet<&str> = missing.iter().map(|missing| missing.suite.as_str()).collect();
@@ -97,8 +101,14 @@ pub fn skipped_by_name(tree: &Products) {
 
 /// Returns the exit code of a run whose tests result in `code`: at least 1 if programs or whole suites are missing.
 pub fn exit_code(tree: &Products, settings: &Settings, code: u8) -> u8 {
+    let code = code.max(least_exit_code(tree));
     let is_complete = tree.missing().is_empty() && tree.unsupported().is_empty();
     if is_complete || settings.missing == Some(OnMissing::Skip) { code } else { code.max(1) }
+}
+
+/// Returns the exit code that the tree itself causes, also for a list: not 0 if suites are refused.
+pub fn least_exit_code(tree: &Products) -> u8 {
+    if tree.refused().is_empty() { 0 } else { Omissions::REFUSED }
 }
 
 /// A reporter that prints what did not run.
@@ -138,6 +148,7 @@ fn report(tree: &Products, settings: &Settings, coverage_dir: Option<&Path>, cod
             );
         }
     }
+    refused(tree.refused());
     not_understood(tree.not_understood());
     for (reason, tests) in tree.withheld_by_host() {
         let tests = if tests == 1 { "1 test".to_owned() } else { format!("{tests} tests") };
@@ -154,6 +165,12 @@ fn report(tree: &Products, settings: &Settings, coverage_dir: Option<&Path>, cod
     }
 }
 
+fn refused(reasons: &[String]) {
+    for reason in reasons {
+        notice!("runner: exit code {}, because {}", Omissions::REFUSED, on_one_line(reason));
+    }
+}
+
 fn not_understood(parts: usize) {
     let message = match parts {
         0 => None,
@@ -167,7 +184,8 @@ fn not_understood(parts: usize) {
 
 /// Prints what a recorded run left out.
 pub fn replay(omissions: &Omissions) {
-    if omissions.fail {
+    refused(&omissions.refused);
+    if omissions.fail && omissions.refused.is_empty() {
         notice!("runner: the run failed for programs that were not built, or suites that are not supported");
     }
     not_understood(omissions.not_understood);

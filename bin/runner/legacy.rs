@@ -3,8 +3,6 @@
 
 use clap::Args;
 
-use crate::runner::settings::Filter;
-
 options! {
     /// The options. Each one that is given gets a line on standard error ([`Legacy::notes`]).
     #[derive(Debug, Default, Args)]
@@ -24,9 +22,6 @@ options! {
         [harmless]
         #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"])]
         stress_only: bool,
-        /// No effect: use --pass-fail-tests for tests that may pass or fail.
-        [harmless] #[arg(long, value_name = "run|skip|dontcare", hide_possible_values = true)]
-        flaky_tests: Option<Filter>,
         /// No effect: use --variants=ignition.
         [harmless] #[arg(long)]
         ignition: bool,
@@ -120,7 +115,6 @@ impl Legacy {
         let notes = [
             (self.no_stress, "--no-stress: use --variants=default,nocrankshaft"),
             (self.stress_only, "--stress-only: use --variants=stress"),
-            (self.flaky_tests.is_some(), "--flaky-tests has no effect: use --pass-fail-tests"),
             (self.ignition, "--ignition has no effect: use --variants=ignition"),
             (self.ignition_turbofan, "--ignition-turbofan has no effect: use --variants=ignition_turbofan"),
             (

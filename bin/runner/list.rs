@@ -7,7 +7,9 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use flotilla_messages::quoted::typed;
-use flotilla_messages::{Arg, Forecast, Judge, RunHeader, Skip, TestCase, history_key};
+use flotilla_messages::{
+    Arg, Cases, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip, TestCase, history_key,
+};
 use flotilla_suites::{Listed, Products};
 use serde::Serialize;
 
@@ -28,6 +30,9 @@ struct ListedTest<'a> {
     expected: Vec<&'static str>,
     slow: bool,
     heavy: bool,
+    /// Only for Node's tests.
+    #[serde(flatten)]
+    of_node: Option<NodeDetails<'a>>,
     skipped: Skipped<'a>,
     id: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,6 +43,33 @@ struct ListedTest<'a> {
     doubt: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<&'a str>,
+}
+
+/// What Node's tests have besides their command.
+#[derive(Serialize)]
+struct NodeDetails<'a> {
+    serial: bool,
+    flaky: bool,
+    unset_env: &'a [String],
+    /// The variables that get their values when the test starts.
+    supplied_env: Vec<&'a str>,
+    input: Option<String>,
+    address_space: Option<u64>,
+    no_core: bool,
+}
+
+impl<'a> NodeDetails<'a> {
+    fn of(case: &'a TestCase, process: &'a ProcessSetup) -> Self {
+        Self {
+            serial: case.serial,
+            flaky: case.marked_flaky.is_some(),
+            unset_env: &case.unset_env,
+            supplied_env: process.supplied.iter().map(|(name, _)| name.as_str()).collect(),
+            input: process.input().map(Arg::relative),
+            address_space: process.address_space,
+            no_core: process.no_core,
+        }
+    }
 }
 
 /// The judge of a test, with the parameters that differ between tests of a suite.
@@ -76,6 +108,12 @@ impl<'a> Judged<'a> {
                 r#async: Some(*asynchronous),
                 ..plain("test262")
             },
+            Judge::Node(NodeJudge { negative, template, .. }) => {
+                let kind = template
+                    .as_ref()
+                    .map_or("exit code", |it| if it.terminal { "terminal" } else { "template" });
+                Self { negative: Some(*negative), ..plain(kind) }
+            }
             Judge::Allocations { .. } => plain("allocations"),
         }
     }
@@ -172,6 +210,7 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
                 expected: Vec::new(),
                 slow: false,
                 heavy: listed.heavy,
+                of_node: None,
                 skipped,
                 id: &unrunnable.id,
                 judge: None,
@@ -197,6 +236,7 @@ fn line(case: &TestCase) -> ListedTest<'_> {
         expected: case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect(),
         slow: case.slow,
         heavy: false,
+        of_node: case.process.as_deref().map(|process| NodeDetails::of(case, process)),
         skipped: Skipped::No(false),
         id: &case.id,
         judge: Some(Judged::of(&case.judge)),
@@ -245,7 +285,9 @@ pub fn sources(tree: &Products) -> io::Result<()> {
             Ok(case) => case.name.path(),
             Err(unrunnable) => unrunnable.name.path(),
         };
-        if last.as_ref() == Some(&name) {
+        // A script and a module may have one name.
+        let source = Some((name.clone(), tree.source_file(listed.id)));
+        if std::mem::replace(&mut last, source.clone()) == source {
             continue;
         }
         let shown = typed(&name);
@@ -255,7 +297,6 @@ pub fn sources(tree: &Products) -> io::Result<()> {
             Err(error) => writeln!(out, "{error}")?,
         }
         writeln!(out, "--- end source: {shown} ---")?;
-        last = Some(name);
     }
     out.flush()
 }

@@ -28,6 +28,7 @@ mod list_commands;
 mod logging;
 mod main;
 mod network;
+mod node;
 mod opening;
 mod overview;
 mod owners;

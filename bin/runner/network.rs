@@ -22,8 +22,9 @@ use flotilla_actors::trust::{Ledger, Policy};
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::wire::NODE_VERSION;
 use flotilla_messages::{Fingerprint, PeerNews, PeerPart};
-use flotilla_suites::{Inputs, Outside, Products, RESERVED};
+use flotilla_suites::{Inputs, Outside, Products, RESERVED, is_node};
 
 use tokio::task::JoinHandle;
 
@@ -256,6 +257,7 @@ impl Network {
             timeout: Duration::from_secs(settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into()),
             infra_retries: settings.infra_retries.unwrap_or(INFRA_RETRIES),
             infra_wait: Duration::from_secs(settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into()),
+            oldest_version: if is_node(request.root) { NODE_VERSION } else { 0 },
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })

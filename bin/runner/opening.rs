@@ -10,7 +10,7 @@ use flotilla_actors::execution::listing::ListProcesses;
 use flotilla_actors::execution::process::Launcher;
 use flotilla_messages::{ListRunner, with_bytes_shown};
 use flotilla_suites::{
-    Description, Filter, Framework, Listings, Options, Products, Repeats, Shard, Shell, Tree,
+    Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard, Shell, Tree,
 };
 
 use crate::helper_process::reaper_command;
@@ -21,6 +21,7 @@ use crate::runner::environment;
 use crate::runner::error::AppError;
 use crate::runner::history;
 use crate::runner::list_commands::ListCommands;
+use crate::runner::node;
 use crate::runner::owners;
 use crate::runner::settings::{self, Settings};
 
@@ -47,7 +48,10 @@ pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppErro
 /// # Errors
 /// An invalid shard, or a coverage directory that does not exist.
 pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Options, AppError> {
+    let options = options(root, settings, texts("TESTS", &cli.tests)?);
+    let by_module = cli.test262.conformance.is_some();
     Ok(Options {
+        node: NodeOptions { skip_tests: cli.node.skip_tests(), by_module, ..options.node.clone() },
         listings: listings(cli, settings, root),
         lists: cli.lists(),
         features: cli.test262.features.clone(),
@@ -60,10 +64,10 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Opt
         build_with: cli.made.variables(),
         novfp3: cli.made.novfp3,
         slow_simulator_tests: cli.made.dont_skip_slow_simulator_tests,
-        shard: shard(cli.shard_run.zip(cli.shard_count))?,
+        shard: shard(cli.shard_run.zip(cli.shard_count))?.or(cli.node.node_shard),
         coverage_dir: cli.special.coverage_dir()?,
         exclude: texts("--exclude", &cli.choosing.exclude)?,
-        ..options(root, settings, texts("TESTS", &cli.tests)?)
+        ..options
     })
 }
 
@@ -149,6 +153,7 @@ pub fn options(root: &Path, settings: &Settings, tests: Vec<String>) -> Options 
         shell_dir: settings.shell_dir.clone(),
         host: settings.host.clone(),
         features: Vec::new(),
+        node: node::options(settings, root),
         framework: Framework::Standard,
     }
 }

@@ -195,6 +195,10 @@ impl RunFacts for TreeFacts {
     }
 
     fn omissions(&self) -> Omissions {
-        Omissions { fail: self.is_lacking, not_understood: self.tree.not_understood() }
+        Omissions {
+            fail: self.is_lacking,
+            not_understood: self.tree.not_understood(),
+            refused: self.tree.refused().to_vec(),
+        }
     }
 }

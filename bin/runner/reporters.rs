@@ -8,13 +8,13 @@ use actix_rt::signal::unix::{SignalKind, signal};
 use flotilla_actors::Reporter;
 use flotilla_actors::run::TypedKeys;
 use flotilla_messages::Cases;
-use flotilla_suites::{Products, Repeats as Repeating, proposed};
+use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 
 use crate::report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending, Expectations,
     Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, Plain, Regenerate, Repeats,
-    ReportError, ReportFiles, Reported, Rerun, Schedule, ShownOutput, Stream, SystemMemory, Times, Verbose,
-    WithoutOutput,
+    ReportError, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput, Stream, SystemMemory, Tap,
+    Times, Verbose, WithoutOutput,
 };
 use crate::runner::control::Control;
 use crate::runner::settings::{Progress, Settings, ShowOutput};
@@ -32,7 +32,7 @@ pub fn console(settings: &Settings) -> Console {
 /// Standard output for the chosen style of progress.
 fn console_of_style(settings: &Settings) -> Console {
     match settings.progress {
-        Some(Progress::Mono) => Console::monochrome(),
+        Some(Progress::Mono | Progress::Tap) => Console::monochrome(),
         Some(Progress::Color) => Console::colored(settings.color.unwrap_or_default()),
         _ => console(settings),
     }
@@ -40,7 +40,12 @@ fn console_of_style(settings: &Settings) -> Console {
 
 /// The reporter of the first lines, if they are shown.
 pub fn of_header(settings: &Settings, shown: bool) -> Vec<Box<dyn Reporter>> {
-    if shown { vec![Box::new(Header::new(console(settings)))] } else { Vec::new() }
+    // TAP begins with its version.
+    if shown && settings.progress != Some(Progress::Tap) {
+        vec![Box::new(Header::new(console(settings)))]
+    } else {
+        Vec::new()
+    }
 }
 
 /// The reporters of repeated runs and of `--regenerate-expected-files`.
@@ -114,7 +119,9 @@ pub fn of_test262(
     let file = file.map(|path| files.file(path)).transpose()?;
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
-    Ok(Some(Box::new(Conformance::new(console(settings), file, lookup, proposed_features(root)))))
+    let scorer =
+        if is_node(root) { Scorer::by_module(lookup) } else { Scorer::new(lookup, proposed_features(root)) };
+    Ok(Some(Box::new(Conformance::new(console(settings), file, scorer))))
 }
 
 /// The features that are only proposed, in the checkout of test262 at `root`.
@@ -166,9 +173,10 @@ pub fn of_console(
     let out = console_of_style(settings);
     let style: Box<dyn Reporter> = match settings.progress.unwrap_or(default) {
         _ if shows_bar(settings, special, verbose) => Box::new(Bar::new(out, context())),
-        Progress::Bar | Progress::Plain => Box::new(Plain::new(out, context())),
+        Progress::Bar | Progress::Plain | Progress::Deopts => Box::new(Plain::new(out, context())),
         Progress::Mono | Progress::Color => Box::new(Compact::new(out, context())),
-        Progress::Dots => Box::new(Dots::new(out, context())),
+        Progress::Tap => Box::new(Tap::new(out)),
+        Progress::Dots | Progress::Actions => Box::new(Dots::new(out, context())),
         Progress::Verbose => Box::new(Verbose::new(out, context(), false)),
         Progress::Ci => Box::new(Verbose::new(out, context(), true)),
         Progress::Stream => Box::new(Stream::new(out, settings.show_output.map(|_| context()))),
@@ -201,14 +209,16 @@ pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported)
     )
 }
 
-/// The reporter for GitHub Actions, if the run is part of a job there.
+/// The reporter for GitHub Actions, if the run is part of a job there or has `-p actions`.
 pub fn of_github(
     settings: &Settings,
     control: &Control,
     context: &Context,
     files: &ReportFiles,
 ) -> Option<Box<dyn Reporter>> {
-    let mut step = GithubStep::current().filter(|_| !settings.no_github)?;
+    let asked = (settings.progress == Some(Progress::Actions))
+        .then(|| GithubStep { summary: None, workspace: Some(context.root.clone()) });
+    let mut step = GithubStep::current().filter(|_| !settings.no_github).or(asked)?;
     // There may be thousands of rounds.
     step.summary = step.summary.filter(|_| !control.until_fail);
     Some(Box::new(Github::new(console(settings), context.clone(), step, files)))
@@ -247,6 +257,9 @@ pub fn of_files(
     }
     if let Some(path) = &control.ci_test_completion {
         reporters.push(Box::new(Completion::new(files.log(path, true)?)));
+    }
+    if let Some(path) = &settings.logfile {
+        reporters.push(Box::new(Tap::to_file(files.log(path, false)?)));
     }
     if let Some(path) = &settings.junitout {
         let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");

@@ -14,7 +14,8 @@ use crate::runner::run::MAX_FAILURES;
 /// The headings of options that the command leaves out. The others choose the tree, the engine, and how tests run.
 const HEADINGS: [&str; 5] = ["Repeats and reruns", "Listing", "Reports", "Special runs", "Output"];
 /// Further options that it leaves out, by their ids.
-const OPTIONS: [&str; 5] = ["conformance", "keep_compiled", "shard_count", "shard_run", "total_timeout_sec"];
+const OPTIONS: [&str; 6] =
+    ["conformance", "keep_compiled", "node_shard", "shard_count", "shard_run", "total_timeout_sec"];
 /// The option that limits the number of failures, by its id.
 const LIMIT: &str = "exit_after_n_failures";
 /// The maximum length of the TESTS that it repeats, in bytes. Without them, it also runs tests that failed in earlier runs.

@@ -12,7 +12,7 @@ use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
 use flotilla_actors::run::{WatchOptions, drive};
 use flotilla_actors::{Reporter, RunError, RunOptions, StopSource};
 use flotilla_messages::{Cases, Program, RunHeader};
-use flotilla_suites::{Framework, Products, Shard, has_suite};
+use flotilla_suites::{Framework, Products, Shard, has_suite, is_node};
 
 use crate::helper_process;
 use crate::record::{Encoder, LogWriter, RunInfo};
@@ -25,7 +25,7 @@ use crate::runner::recording::{self, EventLogs, TreeFacts};
 use crate::runner::settings::{Confirm, Settings};
 use crate::runner::signals::SignalWatch;
 use crate::runner::special::Special;
-use crate::runner::{reporters, sandbox};
+use crate::runner::{node, reporters, sandbox};
 
 /// The default number of unexpected outcomes that ends a run, as in V8.
 pub const MAX_FAILURES: u64 = 100;
@@ -173,7 +173,8 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
         configuration: history::configuration(&tree.descriptions(), settings),
         jobs,
         rerun: run.rerun.clone().map(Into::into),
-        proposed_features: tree.has_labels().then(|| reporters::proposed_features(root)),
+        proposed_features: (tree.has_labels() && !is_node(root)).then(|| reporters::proposed_features(root)),
+        by_module: tree.has_labels() && is_node(root),
         ..context.recorded_in(recording::invocation(root))
     };
     let facts = TreeFacts {
@@ -225,6 +226,8 @@ fn options(
         writes_expected: special.regenerate_expected_files,
         max_heavy,
         permits: network.permits(max_heavy),
+        isolates_serial: jobs > 0 && node::isolates_serial(settings, program),
+        temp_dir: settings.temp_dir.clone(),
         exit_after_failures: NonZeroU64::new(settings.exit_after_n_failures.unwrap_or(max_failures)),
         // The expected file of a test that should fail may be out of date.
         keep_passing_output: context.shows.passed || special.regenerate_expected_files,

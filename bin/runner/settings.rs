@@ -42,7 +42,7 @@ options! {
         [program] #[arg(long, value_name = "builtin|PATH", help_heading = "Tree and engine")]
         pub shell: Option<String>,
 
-        /// For a checkout of test262: the kind of shell, as in conf/hosts, or a host file [default: by the shell's
+        /// For test262 and Node.js: the kind of shell, as in conf/hosts, or a host file [default: by the shell's
         /// name].
         [program] #[arg(long, value_name = "KIND|FILE", help_heading = "Tree and engine")]
         pub host: Option<String>,
@@ -109,7 +109,7 @@ options! {
         #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Execution")]
         pub random_seed: Option<i32>,
 
-        /// Time limit for each test in seconds, before the factors for modes and variants [default: 60].
+        /// Time limit for each test in seconds, before the factors for modes and variants [default: 60; Node.js: 120].
         [harmless]
         #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Execution")]
         pub timeout: Option<u32>,
@@ -285,9 +285,60 @@ options! {
         [harmless] #[arg(long, value_name = "NAME", help_heading = "Reports")]
         pub junittestsuite: Option<String>,
 
+        /// Write results to this file as TAP, while the tests run.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub logfile: Option<PathBuf>,
+
         /// On GitHub Actions, print no annotations and write no job summary.
         [harmless] #[arg(long, help_heading = "Reports")]
         pub no_github: bool,
+
+        /// Run serial tests side by side, each in a network namespace of its own. One that fails runs again alone.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub isolate_network: bool,
+
+        /// What to do with tests marked FLAKY [default: run].
+        [harmless] #[arg(long, value_name = "MODE", help_heading = "Node.js")]
+        pub flaky_tests: Option<OnFlaky>,
+
+        /// Also treat tests as marked FLAKY if 'runner history' shows them as flaky. Without --flaky-tests, the mode is
+        /// keep_retrying.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub flaky_from_history: bool,
+
+        /// One argument for node, before each test's file. Can be repeated.
+        [program, append] #[arg(long, value_name = "ARG", allow_hyphen_values = true, help_heading = "Node.js")]
+        pub node_args: Vec<String>,
+
+        /// Words before and after each test's command, URL-encoded.
+        [program] #[arg(long, value_name = "PREFIX@SUFFIX", help_heading = "Node.js")]
+        pub special_command: Option<String>,
+
+        /// Run each test in a worker thread, through tools/run-worker.js.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub worker: bool,
+
+        /// Expect every test to fail.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub expect_fail: bool,
+
+        /// Make V8 optimize all functions, and fail tests in which it gives up on one.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub check_deopts: bool,
+
+        /// Send SIGABRT to a test that exceeds its time limit, so that it leaves a core file.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub abort_on_timeout: bool,
+
+        /// Value of $type in status files [default: fips or simple, as the binary says].
+        [harmless] #[arg(long, value_name = "TYPE", alias = "type", help_heading = "Node.js")]
+        pub build_type: Option<String>,
+
+        /// Directory below which tests get their temporary files [default: NODE_TEST_DIR, else TMPDIR].
+        [path] #[arg(long, value_name = "DIR", help_heading = "Node.js")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub temp_dir: Option<PathBuf>,
 
         /// Profiles by name: further settings, which --profile selects.
         [none] #[arg(skip)] #[serde(rename = "profile", skip_serializing)]
@@ -363,6 +414,24 @@ pub enum Filter {
     DontCare,
 }
 
+/// What to do with tests marked FLAKY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
+pub enum OnFlaky {
+    /// Treat them like all others.
+    Run,
+    /// Skip them, and tests marked SLOW.
+    Skip,
+    /// Accept any outcome.
+    #[value(name = "dontcare")]
+    #[serde(rename = "dontcare")]
+    DontCare,
+    /// Rerun them until they pass, at most 99 times.
+    KeepRetrying,
+}
+
 /// How it counts that programs of a group's suites are not built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -435,6 +504,12 @@ pub enum Progress {
     Ci,
     /// One line per test: its verdict and name.
     Stream,
+    /// TAP 13, as Node's runner writes it.
+    Tap,
+    /// Dots, and annotations for GitHub Actions.
+    Actions,
+    /// Plain, with --check-deopts.
+    Deopts,
 }
 
 impl Settings {

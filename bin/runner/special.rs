@@ -17,7 +17,7 @@ options! {
     pub struct Special {
         /// Run each test N times, and print how often each one failed. Failures do not stop the run, unless
         /// --exit-after-n-failures is given.
-        [harmless] #[arg(long, value_name = "N", conflicts_with = "random_seed_stress_count")]
+        [harmless] #[arg(long, value_name = "N", visible_alias = "repeat", conflicts_with = "random_seed_stress_count")]
         stress: Option<NonZeroU32>,
         /// Run each test N times with a new seed each time, or always with that of --random-seed if given; 0 repeats
         /// until the run is stopped.

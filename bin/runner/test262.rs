@@ -17,8 +17,8 @@ options! {
         [path] #[arg(long, value_name = "DIR")]
         pub keep_compiled: Option<PathBuf>,
 
-        /// Write how many tests pass in each area and edition to this file, as JSON if its name ends in .json, else
-        /// as Markdown.
+        /// Write how many tests pass in each area and edition, or each module of Node.js, to this file: as JSON if its
+        /// name ends in .json, else as Markdown.
         [path] #[arg(long, value_name = "FILE")]
         pub conformance: Option<PathBuf>,
     }

@@ -1,5 +1,8 @@
 //! The parts of a test's stable identity, as reports and the history use it.
 
+/// The details that follow the variant in an identity: test262's strict half, and Node's module beside a script.
+const DETAILS: [&str; 2] = ["strict", "mjs"];
+
 /// The parts of a stable identity such as `mjsunit/a.VariantProc-stress-0`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name<'a> {
@@ -22,16 +25,16 @@ impl<'a> Name<'a> {
         Self { path, variant, more }
     }
 
-    /// The variant as `--variants` names it, without the marks of test262's subtests.
+    /// The variant as `--variants` names it, without a detail.
     pub fn plain_variant(&self) -> String {
-        let is_name = |part: &&str| *part != "strict" && part.parse::<u32>().is_err();
+        let is_name = |part: &&str| !DETAILS.contains(part) && part.parse::<u32>().is_err();
         self.variant.split('-').take_while(is_name).collect::<Vec<_>>().join("-")
     }
 
     /// The part of the printed name in brackets, such as `stress` or `default, strict`, as far as the identity has it.
     pub fn variation(&self) -> String {
-        match self.variant.strip_suffix("-strict") {
-            Some(variant) => format!("{variant}, strict"),
+        match self.variant.rsplit_once('-').filter(|(_, detail)| DETAILS.contains(detail)) {
+            Some((variant, detail)) => format!("{variant}, {detail}"),
             None => self.variant.to_owned(),
         }
     }

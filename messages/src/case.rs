@@ -9,85 +9,17 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::arg::{Arg, COMPILED, HARNESS};
 use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
+use crate::process_setup::ProcessSetup;
 use crate::recipe::{Recipe, harness_path};
 use crate::skip::SkippedTest;
-use crate::untrusted::with_bytes_shown;
 
 /// A test's number within one run: stable while the run lasts, meaningless outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CaseId(pub u64);
-
-/// One argument. Paths stay relative until the machine that runs the test prepends its root.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Arg {
-    /// Passed unchanged.
-    Text(String),
-    /// A path below the root, `/` between components.
-    Path(String),
-    /// A path below the root inside other text (`TEST_FILE_NAME="<path>"`).
-    Embedded {
-        /// The text before the path.
-        before: String,
-        /// The path, relative to the root.
-        path: String,
-        /// The text after it.
-        after: String,
-    },
-    /// The file that [`TestCase::recipe`] describes, wherever the executor puts it.
-    Compiled,
-    /// The harness file of [`TestCase::recipe`], which the shell reads before that.
-    Harness,
-}
-
-/// Placeholder for the path of the file generated for a test, as long as that is not known.
-pub const COMPILED: &str = "%{compiled}";
-/// Placeholder for the path of the harness file that is read before it.
-pub const HARNESS: &str = "%{compiled-harness}";
-
-impl Arg {
-    /// `path` as an argument: relative if it is below `root`, otherwise unchanged. An argument is text: bytes that are
-    /// not UTF-8 are [escaped](crate::with_bytes_shown), so that the error about a missing file shows them.
-    pub fn below(root: &Path, path: &Path) -> Self {
-        let text = |path: &Path| with_bytes_shown(path.as_os_str().as_encoded_bytes()).into_owned();
-        match path.strip_prefix(root) {
-            Ok(relative) => Self::Path(text(relative)),
-            Err(_) => Self::Text(text(path)),
-        }
-    }
-
-    /// The argument as it is passed to the process on a machine whose root is `root`.
-    pub fn resolve(&self, root: &Path) -> OsString {
-        match self {
-            Self::Text(text) => text.into(),
-            Self::Path(path) => root.join(path).into_os_string(),
-            Self::Embedded { before, path, after } => {
-                let mut text = OsString::from(before);
-                text.push(root.join(path));
-                text.push(after);
-                text
-            }
-            Self::Compiled => COMPILED.into(),
-            Self::Harness => HARNESS.into(),
-        }
-    }
-
-    /// The argument with its path relative to the root: what listings show.
-    pub fn relative(&self) -> String {
-        self.relative_text().into_owned()
-    }
-
-    fn relative_text(&self) -> Cow<'_, str> {
-        match self {
-            Self::Text(text) | Self::Path(text) => text.into(),
-            Self::Embedded { before, path, after } => format!("{before}{path}{after}").into(),
-            Self::Compiled => COMPILED.into(),
-            Self::Harness => HARNESS.into(),
-        }
-    }
-}
 
 /// Which program runs the test.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -143,6 +75,13 @@ impl Expectation {
     }
 }
 
+/// What the mark FLAKY means for a test in this run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarkedFlaky {
+    /// The outcomes that are expected only because of the mark (`--flaky-tests=dontcare`).
+    pub excused: Vec<Outcome>,
+}
+
 /// Everything a machine needs to run one test and judge it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestCase {
@@ -186,6 +125,15 @@ pub struct TestCase {
     /// How often the test runs again after an unexpected outcome, if it has a number of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retries: Option<u32>,
+    /// Whether it uses fixed ports. One such test runs at a time in a network namespace, whatever run it belongs to.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub serial: bool,
+    /// Set if it is marked FLAKY.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub marked_flaky: Option<MarkedFlaky>,
+    /// How its process differs from a plain one, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<Box<ProcessSetup>>,
     /// The command that must have succeeded on the machine before the test runs there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Box<SetupCommand>>,
@@ -227,7 +175,12 @@ impl TestCase {
 
     /// Whether other tests may wait for the end of this one.
     pub fn is_awaited(&self) -> bool {
-        self.heavy || self.group.is_some()
+        self.heavy || self.serial || self.group.is_some()
+    }
+
+    /// Whether this outcome is expected only because the test is marked FLAKY. Reports keep its output.
+    pub fn excuses(&self, outcome: Outcome) -> bool {
+        self.marked_flaky.as_ref().is_some_and(|flaky| flaky.excused.contains(&outcome))
     }
 
     /// The command words with paths relative to the root, as listings show them.
@@ -310,6 +263,8 @@ pub struct Entry {
     pub slow: bool,
     /// Marked HEAVY: only a few may run at once on one machine.
     pub heavy: bool,
+    /// Whether it is [serial](TestCase::serial).
+    pub serial: bool,
     /// Its [group](TestCase::group): only one of its tests may run at a time.
     pub group: Option<TestGroup>,
     /// Identifies the test across runs, to look up its earlier durations and outcomes:

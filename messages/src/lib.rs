@@ -6,6 +6,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`case`] | [`TestCase`]: everything a machine needs to run one test; [`Cases`]: the tests of a run |
+//! | [`process_setup`] | how the process of a test differs from a plain one |
 //! | [`content`] | everything besides the engine that affects a test's outcome |
 //! | [`changed`] | the files of an attempt that changed under the run |
 //! | [`name`] | the names of a test, and their one printed form |
@@ -39,6 +40,7 @@
 //! | [`port`] | the messages of the Local, Work and Status ports |
 
 pub mod amount;
+mod arg;
 pub mod case;
 pub mod changed;
 pub mod confinement;
@@ -63,6 +65,7 @@ pub mod packet;
 pub mod pairing;
 pub mod placement;
 pub mod port;
+pub mod process_setup;
 pub mod quoted;
 pub mod recipe;
 pub mod shell_words;
@@ -74,7 +77,8 @@ pub mod untrusted;
 pub mod wire;
 
 pub use case::{
-    Arg, CaseId, Cases, Entry, Expectation, Program, SetupCommand, TestCase, TestGroup, Trial, Unrunnable,
+    Arg, CaseId, Cases, Entry, Expectation, MarkedFlaky, Program, SetupCommand, TestCase, TestGroup, Trial,
+    Unrunnable,
 };
 pub use changed::ChangedInputs;
 pub use confinement::Extent;
@@ -85,14 +89,15 @@ pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use header::{BuildHeader, Forecast, Rounds, RunHeader};
 pub use judge::{
-    Checks, Compare, ExitRule, Judge, Judgement, Negative, Patterns, Phase, SkipRule, Stream, TemplateRules,
-    Uncaught, judge,
+    Checks, Compare, ExitRule, Judge, Judgement, Negative, NodeJudge, NodeTemplate, Patterns, Phase,
+    SkipRule, Stream, TemplateRules, Uncaught, judge,
 };
 pub use label::{Label, MachineName};
 pub use listing::{ListCommand, ListOutput, ListRunner};
 pub use name::TestName;
 pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict};
 pub use placement::{Place, Placement, Why};
+pub use process_setup::{ProcessSetup, Streams, Supplied};
 pub use recipe::{Part, Recipe, RecipeError};
 pub use skip::{Skip, SkippedTest};
 pub use summary::{

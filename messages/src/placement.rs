@@ -39,6 +39,8 @@ pub enum Why {
     Heavy,
     /// It is in a group, of which one test runs at a time, and others wait for it.
     Group,
+    /// It is serial: one such test runs at a time on a machine, so they start early.
+    Serial,
     /// It was taken from another executor that had not started it and would have started it much later.
     TakenOver {
         /// The other executor.
@@ -72,6 +74,8 @@ pub enum Why {
     },
     /// A rerun after an unexpected outcome.
     Rerun,
+    /// A serial test that failed beside other tests runs again without any.
+    Alone,
     /// A confirmation on this machine of a peer's unexpected outcome.
     Confirmation {
         /// The peer's name.
@@ -87,12 +91,14 @@ impl Why {
             Self::Share { .. } => "share",
             Self::Heavy => "heavy",
             Self::Group => "group",
+            Self::Serial => "serial",
             Self::TakenOver { .. } => "taken_over",
             Self::Late { .. } => "late",
             Self::Lost { .. } => "lost",
             Self::TakenBack { .. } => "taken_back",
             Self::Unable { .. } => "unable",
             Self::Rerun => "rerun",
+            Self::Alone => "alone",
             Self::Confirmation { .. } => "confirmation",
         }
     }
@@ -133,6 +139,8 @@ impl fmt::Display for Why {
             }
             Self::Heavy => f.write_str("next heavy test"),
             Self::Group => f.write_str("next test of its group"),
+            Self::Serial => f.write_str("next serial test"),
+            Self::Alone => f.write_str("rerun alone, because it failed beside other tests"),
             Self::TakenOver { from } => write!(f, "taken over from {from}, which would start it much later"),
             Self::Late { at, since } => {
                 write!(

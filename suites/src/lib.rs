@@ -13,6 +13,7 @@
 //! | `v8` | the rules of V8's own runner by version, the contents of a V8 tree and its build, and V8's suites |
 //! | `test262` | test262 without V8: frontmatter, hosts, selection |
 //! | [`custom`] | suites described by their own `suite.toml`, which no version of V8 knows |
+//! | `node` | the tests of a Node.js checkout, on Node or another runtime |
 //! | `plan` | from a tree to test cases |
 //!
 //! A wing imports only wings above it in this table; `tests/architecture` checks it.
@@ -22,6 +23,7 @@ pub mod expectations;
 mod files;
 mod kind;
 mod kit;
+mod node;
 mod plan;
 pub mod syntax;
 mod test262;
@@ -32,12 +34,14 @@ pub use kind::{Bound, Labels, Missing};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, ReadError};
 pub use kit::facts::{ChangedFiles, FilterFacts};
+pub use kit::node_options::{FlakyTests, NodeOptions};
 pub use kit::options::{Filter, Framework, Listings, Options, Shell};
 pub use kit::shard::Shard;
+pub use node::{NodeStatus, Runtime};
 pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instances::Listed;
-pub use plan::kinds::has_suite;
+pub use plan::kinds::{has_suite, is_node};
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart};
 pub use plan::products::{Products, ProductsError};
 pub use plan::provenance::{GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance};

@@ -26,7 +26,8 @@ const SUITES: Rule = &[
     ("v8", &["expectations", "files", "kind", "kit", "syntax"]),
     ("test262", &["expectations", "files", "kind", "kit", "syntax", "v8"]),
     ("custom", &["expectations", "files", "kind", "kit", "syntax"]),
-    ("plan", &["custom", "expectations", "files", "kind", "kit", "syntax", "test262", "v8"]),
+    ("node", &["custom", "expectations", "files", "kind", "kit", "syntax", "v8"]),
+    ("plan", &["custom", "expectations", "files", "kind", "kit", "node", "syntax", "test262", "v8"]),
 ];
 
 /// The rule of the crate `actors`.
@@ -121,7 +122,7 @@ fn wings_import_only_what_the_table_allows() {
 
 #[test]
 fn one_file_of_plan_names_the_kinds_of_suites() {
-    let kinds = ["custom", "test262", "v8::suites"];
+    let kinds = ["custom", "node", "test262", "v8::suites"];
     let suites = Modules::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/src"));
     let mut named = BTreeSet::new();
     for (from, to) in suites.imports() {

@@ -22,6 +22,7 @@ mod liars;
 mod local;
 mod manners;
 mod mesh;
+mod node;
 mod own_suites;
 mod ports;
 mod redial;

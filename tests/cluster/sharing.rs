@@ -58,7 +58,7 @@ async fn a_run_ends_beside_another_one_and_names_its_share() {
 async fn a_heavy_test_of_a_client_waits_for_that_of_a_local_run_and_others_pass_it() {
     let cluster = peer_of(1).await;
     let mut own = cluster.client(0).await;
-    let tests = vec![(1, Exclusion { max_heavy: Some(1), group: None })];
+    let tests = vec![(1, Exclusion { max_heavy: Some(1), ..Exclusion::default() })];
     assert_eq!(own.ask(Question::ClaimPermits { tests }).await.unwrap(), Answer::Permits(vec![1]));
     let mut client = connect(&cluster, 1).await;
     client.ready(&Files::new(&[("good", "exit 0")])).await;

@@ -3,6 +3,7 @@
 
 #![allow(dead_code, reason = "each integration test uses its own part of this")]
 
+pub mod node;
 pub mod terminal;
 pub mod test262;
 
@@ -121,6 +122,14 @@ impl Fixture {
     /// Replaces mjsunit's status file.
     pub fn status(&self, text: &str) {
         self.file("test/mjsunit/mjsunit.status", text);
+    }
+
+    /// Runs a subcommand in the root of this tree.
+    pub fn subcommand(&self, args: &[&str]) -> Ran {
+        let mut command = Command::new(RUNNER);
+        command.envs(self.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.env_remove("GITHUB_ACTIONS").env("XDG_CONFIG_HOME", self.path("no-config"));
+        Ran(command.args(args).current_dir(self.root()).stdin(Stdio::null()).output().unwrap())
     }
 
     /// Returns the command of the runner on this tree. Its environment names the tree, so that all processes it leaves

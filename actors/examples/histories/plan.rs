@@ -187,7 +187,7 @@ pub struct Test {
 impl Test {
     pub fn entry(&self) -> Entry {
         let group = self.grouped.then(|| TestGroup::named("group"));
-        Entry { id: self.id, slow: false, heavy: self.heavy, group, history_key: self.id.0 }
+        Entry { id: self.id, slow: false, heavy: self.heavy, serial: false, group, history_key: self.id.0 }
     }
 
     pub fn expected(&self) -> Outcome {

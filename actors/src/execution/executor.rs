@@ -31,6 +31,8 @@ pub struct Lease {
     pub attempt: u32,
     /// True if other tests wait for the end of this one: it starts before those that wait at the executor.
     pub urgent: bool,
+    /// True if a serial test runs again with nothing beside it: it then gets no network namespace of its own.
+    pub alone: bool,
 }
 
 /// An order from the scheduler to an executor.
@@ -71,6 +73,8 @@ pub enum ExecutorEventKind {
     },
     /// The executor's machine has this many job slots. Without this event, the scheduler guesses them from the credit.
     Slots(usize),
+    /// The executor gives each serial test a network namespace of its own, so that it can run many at a time.
+    IsolatesSerial,
     /// The peer has got files that changed under the run. Comes before it joins.
     HasChanges,
     /// A test's process is about to be started.
@@ -173,7 +177,8 @@ impl LeaseResult {
     /// Returns the result for a process that has the case already. The output of a test that ended as expected is left
     /// out, unless `keep_output` is set.
     pub fn into_ending(self, keep_output: bool) -> RemoteEnding {
-        let is_dropped = !keep_output && self.as_expected() == Some(true);
+        let is_excused = matches!(&self, Self::Judged(it) if it.case.excuses(it.run.judgement.outcome));
+        let is_dropped = !keep_output && self.as_expected() == Some(true) && !is_excused;
         match self {
             Self::Judged(judged) => {
                 let mut run = judged.run;

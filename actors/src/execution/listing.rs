@@ -9,7 +9,7 @@ use flotilla_messages::{ListCommand, ListOutput, ListRunner};
 use super::executor::LeaseId;
 use super::marker::RunId;
 use super::orphans::Orphans;
-use super::process::{Ended, Launch, Launcher, Limits, StopSignal, StopStage, Worker};
+use super::process::{Ended, Launch, Launcher, Limits, StopSignal, StopStage, Wiring, Worker};
 use super::reaper::ReaperGuard;
 
 /// The time before the limit at which a command gets SIGTERM. It gets SIGKILL after three quarters of this time, so
@@ -39,6 +39,7 @@ impl ListProcesses {
         let limits = Limits {
             timeout: command.timeout - term_before,
             grace: Some(term_before * 3 / 4),
+            abort: false,
             cap: command.max_output,
         };
         let marker = run.value(LeaseId(0));
@@ -48,6 +49,7 @@ impl ListProcesses {
             unset: &command.unset_env,
             marker: &marker,
             orphans: None,
+            wiring: Wiring::Pipes,
         };
         let prepared = Worker::new().and_then(|worker| Ok((worker, StopSignal::new()?)));
         let (mut worker, stop_signal) =
@@ -78,7 +80,7 @@ impl ListRunner for ListProcesses {
         let run = RunId::random();
         // Adopt before spawning the reaper: children that exist already do not belong to the command.
         let mut orphans = Orphans::adopt(&run).ok();
-        let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None)
+        let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, None)
             .and_then(|mut guard| guard.wait_ready(REAPER_START).map(|()| guard))
             .inspect_err(|error| {
                 log::warn!("a command that lists tests may keep running if this process is killed: {error}");

@@ -5,6 +5,7 @@
 //! | [`executor`] | the messages between a scheduler and an executor |
 //! | [`pool`] | [`LocalPool`](pool::LocalPool) and its [`ProcessRunner`](pool::ProcessRunner)s |
 //! | [`process`] | one command from its spawn to its end, with deadline, capture and stop |
+//! | [`preparation`] | limits, a network namespace and a terminal for a test's process |
 //! | [`listing`] | runs the commands that list tests, before a run |
 //! | [`marker`] | recognises the processes of a run |
 //! | [`orphans`] | ends grandchildren that outlive their test, while the runner lives |
@@ -29,6 +30,7 @@ pub mod listing;
 pub mod marker;
 pub mod orphans;
 pub mod pool;
+pub mod preparation;
 pub mod process;
 #[cfg(target_os = "linux")]
 mod procfs;

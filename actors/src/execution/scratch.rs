@@ -10,9 +10,9 @@ use rustix::process::geteuid;
 
 use crate::execution::marker::RunId;
 
-/// Returns a run's directory. The reaper of the run finds it by the same name.
-pub fn of(run: &RunId) -> PathBuf {
-    std::env::temp_dir().join(format!("flotilla-{run}"))
+/// Returns a run's directory. The reaper of the run finds it by the same name. `parent` replaces the system's directory.
+pub fn of(run: &RunId, parent: Option<&Path>) -> PathBuf {
+    parent.map_or_else(std::env::temp_dir, Path::to_owned).join(format!("flotilla-{run}"))
 }
 
 /// Creates a directory that only this user can enter, unless it exists.

@@ -105,7 +105,7 @@ pub async fn drive(
         let (cases, watch) = (Arc::clone(&cases), Arc::clone(&watch));
         Peers::new(peers, &options, cases, watch, scheduler, aggregator, without_us)
     });
-    let scratch_dir = scratch::of(&run);
+    let scratch_dir = scratch::of(&run, options.temp_dir.as_deref());
     let owner = events.clone();
     let trial_failed = move |reason| {
         let _ = owner.send(RunEvent::TrialFailed(reason));
@@ -123,6 +123,7 @@ pub async fn drive(
         trials: Trials::new(options.trials, trial_failed),
         viewer: options.viewer.take(),
         permits: options.permits,
+        isolates_serial: options.isolates_serial,
         review: Some(Arc::new(move |test, result| watch.review(test, result))),
     };
     let LocalExecutor { join, control, sandbox } = match jobs {
@@ -135,6 +136,9 @@ pub async fn drive(
         notices.push(unguarded(&error));
     }
     scheduler.do_send(join);
+    if options.isolates_serial {
+        scheduler.do_send(ExecutorEvent { executor: LOCAL, kind: ExecutorEventKind::IsolatesSerial });
+    }
     for notice in notices {
         aggregator.do_send(AggregatorMsg::notice(notice));
     }
@@ -153,13 +157,13 @@ pub async fn drive(
     }
     if let Some(sandbox) = &sandbox {
         sandbox.host.end().await;
-        // Tests have written there. What is left is reported below.
-        let _ = remove_tree(&scratch_dir);
     }
     if let Some(peers) = peers {
         let _ = peers.send(StopPeers).await;
     }
     clean_up(control.as_deref(), reaper);
+    // Tests may have left directories there without permissions. What remains is reported.
+    let _ = remove_tree(&scratch_dir);
     scratch::remove(&scratch_dir);
     result
 }
@@ -211,7 +215,8 @@ fn watch_processes(options: &RunOptions, run: &RunId) -> (Option<Orphans>, Optio
                 .push(format!("processes that leave their test's process group will not be killed: {error}"));
         })
         .ok();
-    let spawn = |command| ReaperGuard::spawn(command, run, options.keys.terminal());
+    let spawn =
+        |command| ReaperGuard::spawn(command, run, options.temp_dir.as_deref(), options.keys.terminal());
     let reaper = match options.reaper.as_deref().map(spawn) {
         Some(Ok(guard)) => Some(guard),
         Some(Err(error)) => {

@@ -46,7 +46,14 @@ impl Fake {
 
 impl Cases for Fake {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: id };
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: id,
+        };
         Box::new((0..self.count).map(entry))
     }
 

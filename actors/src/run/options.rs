@@ -45,6 +45,11 @@ pub struct RunOptions {
     pub max_heavy: usize,
     /// Keeps HEAVY tests and groups apart from those of other runs, see [`DaemonSession::permits`].
     pub permits: Option<Arc<Permits>>,
+    /// Whether serial tests on this machine get network namespaces of their own, and so run side by side. See
+    /// [`check_isolation`](crate::execution::preparation::check_isolation).
+    pub isolates_serial: bool,
+    /// Where the run creates its temporary directory; `None`: in that of the system.
+    pub temp_dir: Option<PathBuf>,
     /// Stop after this many unexpected outcomes. Flaky tests count as well if they make the run fail.
     pub exit_after_failures: Option<NonZeroU64>,
     /// Whether to keep the output of tests that ended as expected.
@@ -112,6 +117,8 @@ pub struct PeersOptions {
     pub infra_retries: u32,
     /// How long a run without local jobs waits for a peer to come back.
     pub infra_wait: Duration,
+    /// The oldest protocol version whose peers can run these tests.
+    pub oldest_version: u16,
     /// The timeouts of links.
     pub timing: Timing,
     /// A session with this host's own daemon, if it runs. The run reports the speed of peers and unresponsive peers to

@@ -207,7 +207,7 @@ impl Handler<MadeCases> for SandboxPool {
                 _ if !self.making.contains(&lease) => {}
                 Ok(case) => {
                     let SandboxLeases { permits, claimed, .. } = &*self.sandbox.leases;
-                    let permit = permits.as_ref().and_then(|permits| permits.claim(&case));
+                    let permit = permits.as_ref().and_then(|permits| permits.claim(&case, false));
                     claimed.borrow_mut().extend(permit.map(|permit| (lease, permit)));
                     self.run(lease, *case, context);
                 }

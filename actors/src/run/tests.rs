@@ -29,6 +29,8 @@ fn options() -> RunOptions {
         memory: false,
         writes_expected: false,
         max_heavy: 1,
+        isolates_serial: false,
+        temp_dir: None,
         exit_after_failures: None,
         keep_passing_output: true,
         confirm_failures: Default::default(),

@@ -73,6 +73,8 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         memory: false,
         writes_expected: false,
         max_heavy: 1,
+        isolates_serial: false,
+        temp_dir: None,
         exit_after_failures: None,
         keep_passing_output: false,
         confirm_failures: Default::default(),
@@ -155,7 +157,14 @@ impl Commands {
 
 impl Cases for Commands {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: id };
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: id,
+        };
         Box::new((0..self.commands.len() as u64).map(entry))
     }
 
@@ -184,6 +193,9 @@ impl Cases for Commands {
             heavy: false,
             group: None,
             retries: None,
+            serial: false,
+            marked_flaky: None,
+            process: None,
             setup: None,
             variant_flags: Vec::new(),
             random_seed: None,

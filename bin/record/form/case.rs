@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
-use flotilla_messages::{Arg, Expectation, Judge, Part, Program, Recipe, TestCase, TestName};
+use flotilla_messages::{Arg, Expectation, Judge, MarkedFlaky, Part, Program, Recipe, TestCase, TestName};
 
 use super::values::{Word, nanos, outcome_of, outcome_word};
 
@@ -45,6 +45,12 @@ forms! {
         group: Option<String>,
         /// Its own number of reruns.
         retries: Option<u32>,
+        /// Whether only one such test runs at a time in a network namespace.
+        serial: bool,
+        /// Whether it is marked FLAKY.
+        marked_flaky: bool,
+        /// The outcomes that are expected only because of that mark.
+        excused: Vec<Word>,
         /// The flags of its variant.
         variant_flags: Vec<String>,
         /// The seed that it gets.
@@ -61,6 +67,9 @@ impl From<TestCase> for CaseForm {
             judge: _,
             expected_file: _,
             setup: _,
+            process: _,
+            serial,
+            marked_flaky,
             prefix,
             program,
             args,
@@ -82,6 +91,9 @@ impl From<TestCase> for CaseForm {
             argv: prefix,
             outcomes: outcomes.into_iter().map(outcome_word).collect(),
             timeout_ns: nanos(timeout),
+            serial,
+            marked_flaky: marked_flaky.is_some(),
+            excused: marked_flaky.into_iter().flat_map(|flaky| flaky.excused).map(outcome_word).collect(),
             builtin: program == Program::Builtin,
             compiled_from: recipe.map(|recipe| recipe.test_file().unwrap_or_default().to_owned()),
             env: env.into_iter().map(|(name, value)| name + "=" + &value).collect(),
@@ -156,6 +168,7 @@ impl CaseForm {
         });
         let env = self.env.iter().filter_map(|variable| variable.split_once('='));
         let outcomes = self.outcomes.iter().map(|word| outcome_of(word)).collect();
+        let excused = self.excused.iter().map(|word| outcome_of(word)).collect();
         TestCase {
             name,
             id,
@@ -177,6 +190,9 @@ impl CaseForm {
             judge: Judge::ExitCode,
             expected_file: None,
             setup: None,
+            process: None,
+            serial: self.serial,
+            marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
         }
     }
 }

@@ -74,6 +74,8 @@ forms! {
         fail: bool,
         /// The number of parts of the tree that were not understood.
         not_understood: usize,
+        /// Why suites were refused, each with its name.
+        refused: Vec<String>,
     }
 
     /// A test that no machine could finish.
@@ -100,6 +102,16 @@ fn used_peers(peers: &BTreeMap<String, PeerShare>) -> BTreeSet<String> {
     peers.iter().filter(|(_, share)| share.tests > 0).map(|(name, _)| name.clone()).collect()
 }
 
+impl Omissions {
+    /// The exit code of a run with refused suites.
+    pub const REFUSED: u8 = 5;
+
+    /// Returns the lowest exit code of a run with these omissions.
+    pub fn exit_code(&self) -> u8 {
+        if self.refused.is_empty() { self.fail.into() } else { Self::REFUSED }
+    }
+}
+
 impl EndForm {
     /// Converts the end of a run, without what follows from earlier lines.
     pub fn new(end: RunEnd, omissions: Omissions) -> Self {
@@ -116,7 +128,7 @@ impl EndForm {
         } = summary;
         let error = |InfraError { test, reason }| InfraErrorForm { key: test.into(), reason };
         Self {
-            exit_code: summary.exit_code().max(omissions.fail.into()),
+            exit_code: summary.exit_code().max(omissions.exit_code()),
             duration_ns: nanos(elapsed),
             skipped,
             not_run,

@@ -101,7 +101,7 @@ impl PlacedForm {
             Why::Next { expected } | Why::Share { expected } => {
                 Self { estimate_ns: expected.map(nanos), ..form }
             }
-            Why::Heavy | Why::Group | Why::Rerun => form,
+            Why::Heavy | Why::Group | Why::Serial | Why::Rerun | Why::Alone => form,
             Why::TakenOver { from } => Self { from_peer: peer_of(from), ..form },
             Why::Late { at, since } => Self { from_peer: peer_of(at), late_ns: nanos(since), ..form },
             Why::Lost { at: from, reason } | Why::TakenBack { from, reason } => {
@@ -120,6 +120,8 @@ impl PlacedForm {
             "share" => Why::Share { expected },
             "heavy" => Why::Heavy,
             "group" => Why::Group,
+            "serial" => Why::Serial,
+            "alone" => Why::Alone,
             "taken_over" => Why::TakenOver { from },
             "late" => Why::Late { at: from, since: Duration::from_nanos(self.late_ns) },
             "lost" => Why::Lost { at: from, reason: self.reasons.join("; ") },

@@ -7,7 +7,7 @@ use flotilla_messages::{BuildHeader, Forecast, Rounds, RunHeader};
 use super::values::{each, os_string, text_of};
 
 /// The version that this program writes. It reads all with the same major number.
-pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 0 };
+pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 1 };
 
 forms! {
     /// The version of the format.
@@ -74,6 +74,8 @@ forms! {
         compiled_dir: Option<String>,
         /// In a checkout of test262, the features that are only proposed.
         proposed_features: Option<Vec<String>>,
+        /// Whether tests are labelled with the modules of Node.js.
+        by_module: bool,
         /// Whether `runner runs import` has made this record.
         imported: bool,
         /// If `runner runs merge` has made it, the number of its parts. The other fields are those of the first one.

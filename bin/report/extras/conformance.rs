@@ -1,4 +1,4 @@
-//! test262: how many tests an engine passes, by area and by edition. Printed at the end, and written by
+//! How many tests an engine passes, by area and edition, or by module. Printed at the end, and written by
 //! `--conformance`.
 
 use flotilla_actors::Reporter;
@@ -6,7 +6,7 @@ use flotilla_messages::{Event, EventKind};
 
 use crate::report::files::file::ReportFile;
 use crate::report::shared::console::Console;
-use crate::report::shared::scores::{Lookup, Scorer};
+use crate::report::shared::scores::Scorer;
 
 /// A reporter that counts conformance during the run.
 pub struct Conformance {
@@ -18,8 +18,8 @@ pub struct Conformance {
 impl Conformance {
     /// Creates a reporter that prints to `console` and writes `file`: as JSON if the file is called `.json`, otherwise
     /// as Markdown.
-    pub fn new(console: Console, file: Option<ReportFile>, lookup: Lookup, proposed: Vec<String>) -> Self {
-        Self { console, file, scorer: Scorer::new(lookup, proposed) }
+    pub fn new(console: Console, file: Option<ReportFile>, scorer: Scorer) -> Self {
+        Self { console, file, scorer }
     }
 
     fn write(&mut self) {

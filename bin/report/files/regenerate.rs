@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Arg, Event, EventKind, Judge, Outcome, Output, Stream, TestCase, TestReport, judge};
+use flotilla_messages::{
+    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Stream, TestCase, TestReport,
+    judge,
+};
 
 use super::delivery::Delivery;
 use super::expected_file;
@@ -172,7 +175,9 @@ impl Reporter for Regenerate {
 /// Decides about a test's expected file; `old` is its current content.
 fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
     let stream = match &case.judge {
-        Judge::Template { .. } | Judge::Lines { .. } => &output.stdout,
+        Judge::Template { .. } | Judge::Lines { .. } | Judge::Node(NodeJudge { template: Some(_), .. }) => {
+            &output.stdout
+        }
         Judge::Checks(checks) => match checks.compare.map(|compare| compare.stream) {
             Some(Stream::Stdout) => &output.stdout,
             Some(Stream::Stderr) => &output.stderr,
@@ -183,7 +188,7 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
     if output.timed_out {
         return Fate::Left("it timed out".into());
     }
-    if output.crashed() {
+    if case.judge.crashed(output) {
         return Fate::Left("it crashed".into());
     }
     if stream.cut() > 0 {
@@ -191,6 +196,10 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
     }
     let new = match &case.judge {
         Judge::Template { .. } => template(case, output, old, root).into_bytes(),
+        Judge::Node(NodeJudge { template: Some(rules), .. }) => match rules.text(output) {
+            Some(text) => node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes(),
+            None => return Fate::Left("its output is longer than --max-output".into()),
+        },
         Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
         Judge::Lines { .. } => lines(output).into_bytes(),
         // The user's own files are compared as bytes.
@@ -231,6 +240,23 @@ fn template(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> String
         text = text.replace(&own.to_string_lossy().replace('%', "%%"), "*%(basename)s");
     }
     head(old) + &ended(text)
+}
+
+/// Formats the output as one of Node's templates. Lines of the old one that still match stay, with their wildcards.
+fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> String {
+    let (old, root) = (String::from_utf8_lossy(old), root.to_string_lossy().replace('%', "%%"));
+    let patterns: Vec<_> =
+        old.lines().filter_map(|line| Some((line, rules.pattern(line.trim_end()).ok()?))).collect();
+    let mut next = 0;
+    let mut template =
+        |line: &str| match patterns[next..].iter().position(|(_, pattern)| pattern.is_match(line)) {
+            Some(skipped) if !line.trim().is_empty() => {
+                next += skipped + 1;
+                patterns[next - 1].0.to_owned()
+            }
+            _ => line.replace('%', "%%").replace(&root, "*"),
+        };
+    text.lines().map(|line| template(line) + "\n").collect()
 }
 
 /// Returns the lines of the output that are compared.

@@ -1,10 +1,12 @@
-//! test262: how many tests an engine passes, by area, by edition and by feature.
+//! How many tests an engine passes: of test262 by area, edition and feature, of Node's by module.
 
 use std::collections::BTreeMap;
 
 use flotilla_messages::{CaseId, Outcome, TestReport};
 use flotilla_suites::{Edition, Hints, Labels, area};
 use serde::Serialize;
+
+use crate::record::RunInfo;
 
 /// A function that returns the labels of a test.
 pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
@@ -40,6 +42,8 @@ pub struct Scores {
     areas: Vec<String>,
     /// Counted at once, so that no file has to keep its features.
     features: BTreeMap<String, Score>,
+    /// Whether the areas are modules of Node.js. Its tests have no editions.
+    by_module: bool,
 }
 
 #[derive(Debug)]
@@ -95,7 +99,7 @@ impl Scores {
 
     /// Returns the scores of the editions.
     pub fn editions(&self) -> BTreeMap<Edition, Score> {
-        self.by(|file| Some(file.edition))
+        self.by(|file| (!self.by_module).then_some(file.edition))
     }
 
     /// Returns the scores of the features. A file counts for each one that it names.
@@ -112,6 +116,9 @@ impl Scores {
     pub fn tables(&self, levels: usize) -> String {
         let mut areas: Vec<(String, Score)> = self.areas(levels).into_iter().collect();
         areas.push(("all".into(), self.total()));
+        if self.by_module {
+            return table("module", &areas);
+        }
         let editions: Vec<(String, Score)> =
             self.editions().into_iter().map(|(edition, score)| (edition.to_string(), score)).collect();
         format!("{}\n{}", table("area", &areas), table("edition", &editions))
@@ -123,6 +130,7 @@ impl Scores {
         struct ConformanceJson {
             total: Score,
             areas: BTreeMap<String, Score>,
+            #[serde(skip_serializing_if = "BTreeMap::is_empty")]
             editions: BTreeMap<String, Score>,
         }
         let mut areas = self.areas(1);
@@ -162,8 +170,24 @@ impl Scorer {
         Self { lookup, proposed, scores: Scores::default() }
     }
 
-    /// Counts a verdict.
+    /// Creates a scorer for Node's tests.
+    pub fn by_module(lookup: Lookup) -> Self {
+        Self { lookup, proposed: Vec::new(), scores: Scores { by_module: true, ..Scores::default() } }
+    }
+
+    /// Creates the scorer for a recorded run; `None` if its tests have no labels.
+    pub fn of_record(info: &RunInfo, lookup: Lookup) -> Option<Self> {
+        match &info.proposed_features {
+            Some(proposed) => Some(Self::new(lookup, proposed.clone())),
+            None => info.by_module.then(|| Self::by_module(lookup)),
+        }
+    }
+
+    /// Counts a verdict. A test that skips itself has tested nothing, and does not count.
     pub fn note(&mut self, report: &TestReport) {
+        if report.outcome == Outcome::Skip {
+            return;
+        }
         // A test that cannot be read does not pass.
         let unread = || Labels { area: area(&report.name.name).into(), ..Labels::default() };
         let labels = (self.lookup)(report.test).unwrap_or_else(unread);
@@ -175,7 +199,9 @@ impl Scorer {
             intl: labels.area.starts_with("intl402"),
         };
         let edition = Edition::of(hints, &self.proposed);
-        self.scores.note(&report.name.name, (&labels.area, edition), &labels.features, report.outcome);
+        // Node has tests of one name in several suites, and as both script and module.
+        let file = if self.scores.by_module { &report.name.to_string() } else { &report.name.name };
+        self.scores.note(file, (&labels.area, edition), &labels.features, report.outcome);
     }
 
     /// The scores so far.

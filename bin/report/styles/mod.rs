@@ -6,4 +6,5 @@ pub mod compact;
 pub mod dots;
 pub mod plain;
 pub mod stream;
+pub mod tap;
 pub mod verbose;

@@ -72,7 +72,8 @@ impl Trails {
 
     fn step(&self, at: f64, Placement { position, place, attempt, why, .. }: &Placement) -> TrailStep {
         let listing = self.listings.partition_point(|(tests, _)| *tests <= u64::from(*position));
-        let is_in_turn = matches!(why, Why::Next { .. } | Why::Share { .. } | Why::Heavy | Why::Group);
+        let is_in_turn =
+            matches!(why, Why::Next { .. } | Why::Share { .. } | Why::Heavy | Why::Group | Why::Serial);
         let peers = match (is_in_turn && place.peer().is_none()).then(|| self.machines.present()).flatten() {
             None => "",
             Some(0) => "; no peer was ready then",

@@ -47,7 +47,7 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
     let against = args.against.as_ref().map(|run| place.open(run)).transpose()?;
     let cases = reader.cases();
     let labels = Box::new(move |test| cases.labels(test));
-    let scorer = reader.info().proposed_features.clone().map(|proposed| Scorer::new(labels, proposed));
+    let scorer = Scorer::of_record(reader.info(), labels);
     let mut report = HtmlReport::new(Context::of_record(&reader), timeline(&reader), scorer);
     let results = Results::of_watched_run(&mut reader, &mut |event| report.event(event))?;
     warn_if_unfinished(&reader);

@@ -17,7 +17,7 @@ use super::error::RunsError;
 use super::output::{check_output, title};
 use super::place::RecordPlace;
 use crate::record::{RecordError, RunReader, RunRef, RunState};
-use crate::report::{Conformance, Context, Expectations, ReportFiles};
+use crate::report::{Conformance, Context, Expectations, ReportFiles, Scorer};
 use crate::runner::control::Control;
 use crate::runner::error::AppError;
 use crate::runner::run::LOST_REPORT;
@@ -67,13 +67,16 @@ options! {
         /// Write a JUnit XML report to this file.
         [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
         junitout: Option<PathBuf>,
+        /// Write results to this file as TAP.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        logfile: Option<PathBuf>,
         /// Name of the test suite in the JUnit report [default: v8tests].
         [harmless] #[arg(long, value_name = "NAME", help_heading = "Reports")]
         junittestsuite: Option<String>,
         /// Write a new list of the tests that did not pass to this file, for --expectations.
         [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
         write_expectations: Option<PathBuf>,
-        /// Write test262's results by area and edition to this file, as JSON or Markdown.
+        /// Write results by area and edition, or by module, to this file, as JSON or Markdown.
         [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
         conformance: Option<PathBuf>,
         /// Append a line for each verdict to this file.
@@ -163,6 +166,7 @@ impl ReplayArgs {
         [
             &self.json_test_results,
             &self.junitout,
+            &self.logfile,
             &self.write_expectations,
             &self.conformance,
             &self.ci_test_completion,
@@ -184,6 +188,7 @@ impl ReplayArgs {
             slow_tests_cutoff: self.slow_tests_cutoff,
             json_test_results: self.json_test_results.clone(),
             junitout: self.junitout.clone(),
+            logfile: self.logfile.clone(),
             junittestsuite: self.junittestsuite.clone(),
             no_github: self.no_github,
             ..Settings::default()
@@ -207,11 +212,10 @@ impl ReplayArgs {
         let mut first = reporters::of_header(settings, true);
         first.extend(reporters::of_console(settings, special, self.verbose, context, Arc::clone(&cases)));
         first.extend(reporters::of_special_runs(settings, special, repeats, context, files));
-        if let Some(proposed) = reader.info().proposed_features.clone() {
+        let recorded = reader.cases();
+        if let Some(scorer) = Scorer::of_record(reader.info(), Box::new(move |test| recorded.labels(test))) {
             let file = self.conformance.as_ref().map(|path| files.file(path)).transpose()?;
-            let recorded = reader.cases();
-            let labels = Box::new(move |test| recorded.labels(test));
-            first.push(Box::new(Conformance::new(reporters::console(settings), file, labels, proposed)));
+            first.push(Box::new(Conformance::new(reporters::console(settings), file, scorer)));
         } else if self.conformance.is_some() {
             return Err(AppError::NoConformance.into());
         }

@@ -8,12 +8,12 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
+use regex::Regex;
 use similar::{Algorithm, DiffOp, DiffTag, capture_diff_slices, group_diff_ops};
 
 use super::judges::Judge;
-use super::template::TemplateRules;
 use super::text::split_lines;
-use super::{checks, lines, template};
+use super::{checks, lines, node, template};
 use crate::outcome::Output;
 use crate::untrusted::{untrusted_lines, with_bytes_shown};
 
@@ -40,7 +40,15 @@ pub fn difference(judge: &Judge, output: &Output, expected: Option<&[u8]>, file:
         _ => (&output.stdout, "<actual>"),
     };
     let (beginning, _) = captured.parts();
+    let of_node = match judge {
+        Judge::Node(node) => node.template.as_ref().and_then(|rules| Some((rules, rules.text(output)?))),
+        _ => None,
+    };
     let (wanted, actual) = match judge {
+        Judge::Node(_) => {
+            let (rules, text) = of_node.as_ref()?;
+            (node::expected_lines(expected).collect(), rules.lines(text).collect())
+        }
         Judge::Template { rules, .. } => {
             let actual = split_lines(beginning).filter(|line| !template::is_ignored(line, rules));
             (template::expected_lines(expected).collect(), actual.collect())
@@ -60,8 +68,11 @@ pub fn difference(judge: &Judge, output: &Output, expected: Option<&[u8]>, file:
     let text = if matches!(judge, Judge::Checks(_)) { with_bytes_shown } else { String::from_utf8_lossy };
     let [wanted, actual] = [wanted, actual].map(|lines| lines.into_iter().map(text).collect::<Vec<_>>());
     let [wanted, actual] = [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
-    let compared = match judge {
-        Judge::Template { basename, rules, .. } => Compared::by_template(wanted, actual, basename, rules),
+    let compared = match (judge, &of_node) {
+        (Judge::Template { basename, rules, .. }, _) => {
+            Compared::by_template(wanted, actual, &|line| template::pattern(line, basename, rules).ok())
+        }
+        (_, Some((rules, _))) => Compared::by_template(wanted, actual, &|line| rules.pattern(line).ok()),
         _ => Compared::by_text(wanted, actual),
     };
     // The lines after a cut are missing only here.
@@ -100,16 +111,13 @@ impl<'a> Compared<'a> {
     fn by_template(
         mut wanted: Vec<&'a str>,
         mut actual: Vec<&'a str>,
-        basename: &str,
-        rules: &TemplateRules,
+        pattern: &dyn Fn(&str) -> Option<Regex>,
     ) -> Self {
-        let fits = |line: &str, template: &str| {
-            template::pattern(template, basename, rules).is_ok_and(|pattern| pattern.is_match(line))
-        };
+        let fits =
+            |line: &str, template: &str| pattern(template).is_some_and(|pattern| pattern.is_match(line));
         let alike = wanted.iter().zip(&actual).take_while(|(want, line)| fits(line, want)).count();
         let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
-        let patterns: Vec<_> =
-            wanted.iter().map(|line| template::pattern(line, basename, rules).ok()).collect();
+        let patterns: Vec<_> = wanted.iter().map(|line| pattern(line)).collect();
         let mut known = HashMap::new();
         let wanted_numbers: Vec<usize> = wanted
             .iter()
@@ -211,6 +219,7 @@ mod tests {
 
     use super::super::checks::{Checks, Compare, ExitRule, Patterns, Stream};
     use super::super::skip_rule::SkipRule;
+    use super::super::template::TemplateRules;
     use super::super::verdict::tests::printed;
     use super::*;
     use crate::outcome::{Captured, Exit};

@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::checks::Checks;
+use super::node::NodeJudge;
 use super::template::TemplateRules;
 use super::test262::{Negative, Uncaught};
+use crate::outcome::Output;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +82,8 @@ pub enum Judge {
         #[serde(default)]
         harness_reports: bool,
     },
+    /// Node's tests.
+    Node(NodeJudge),
     /// Predictable builds: three runs must print the same hash of their allocations. The executor repeats the test as
     /// [`Judging`](super::Judging) demands.
     Allocations {
@@ -89,6 +93,19 @@ pub enum Judge {
 }
 
 impl Judge {
+    /// Whether a process counts as crashed.
+    pub fn crashed(&self, output: &Output) -> bool {
+        match self {
+            Self::Node(node) => node.crashed(output),
+            _ => output.crashed(),
+        }
+    }
+
+    /// Whether the output can be judged only if all of it is kept: standard error follows standard output.
+    pub fn needs_whole_output(&self) -> bool {
+        matches!(self, Self::Node(NodeJudge { template: Some(_), .. }))
+    }
+
     /// Whether a test can report that it was skipped, whatever else is wrong with its output.
     pub fn may_skip(&self) -> bool {
         matches!(self, Self::Checks(checks) if !checks.skip.is_empty())

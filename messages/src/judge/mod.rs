@@ -13,6 +13,7 @@ mod judgement;
 mod judges;
 mod line_reader;
 mod lines;
+mod node;
 mod phrases;
 mod printed;
 mod search;
@@ -29,8 +30,10 @@ mod word;
 
 pub use checks::{Checks, Compare, ExitRule, Patterns, Stream, matches_anything, pattern_problem};
 pub use difference::{MOST_DIFFERENCE, difference};
+pub use filecheck::PythonPattern;
 pub use judgement::Judgement;
 pub use judges::Judge;
+pub use node::{NodeJudge, NodeTemplate};
 pub use skip_rule::SkipRule;
 pub use template::TemplateRules;
 pub use test262::{HARNESS_LOADED, Negative, Phase, PhaseSigns, Uncaught};

@@ -81,17 +81,20 @@ pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
 pub(super) fn pattern(line: &str, basename: &str, rules: &TemplateRules) -> Result<Regex, String> {
     let text = interpolate(line, basename)?;
     let number = if rules.negative_numbers { r"-?[0-9]+(?:\.[0-9]*)?" } else { r"[0-9]+(?:\.[0-9]*)?" };
-    // As in V8, wildcards are recognised in the escaped text.
-    let mut source = regex::escape(&text).replace(r"\*", ".*").replace(r"\{NUMBER\}", number);
-    if rules.addresses {
-        source = source.replace(r"\{ADDRESS\}", "(0x)?[0-9A-Fa-f]+");
-    }
-    let source = format!(r"\A{source}\z");
-    Regex::new(&source).map_err(|e| format!("cannot be made a pattern: {e}"))
+    let address = rules.addresses.then_some(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
+    wildcards(&text, &Vec::from_iter([("{NUMBER}", number)].into_iter().chain(address)))
+}
+
+/// An anchored regular expression for `text`, in which `*` matches anything and each of `more` its expression.
+pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, String> {
+    // As in V8 and Node, wildcards are recognised in the escaped text.
+    let source = regex::escape(text).replace(r"\*", ".*");
+    let source = more.iter().fold(source, |source, (word, with)| source.replace(&regex::escape(word), with));
+    Regex::new(&format!(r"\A{source}\z")).map_err(|e| format!("cannot be made a pattern: {e}"))
 }
 
 /// Python's `%` operator with a dictionary, as far as the files use it: `%(basename)s` and `%%`.
-fn interpolate(line: &str, basename: &str) -> Result<String, String> {
+pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, String> {
     let mut out = String::with_capacity(line.len());
     let mut rest = line;
     while let Some(at) = rest.find('%') {

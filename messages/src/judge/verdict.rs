@@ -5,6 +5,7 @@ use super::checks::{self, Compare, Stream};
 use super::exit::exit_failure;
 use super::judgement::Judgement;
 use super::judges::Judge;
+use super::node::NodeJudge;
 use super::printed::Printed;
 use super::too_long::TooLong;
 use super::watcher::{Watcher, line_reader};
@@ -64,7 +65,7 @@ impl<'a> Judging<'a> {
             let hash = || judge_lines(self.judge, self.expected, Stream::Stdout, &stdout);
             return self.allocations.next(output, hash);
         }
-        if output.crashed() {
+        if self.judge.crashed(output) {
             let why = Some(format!("ended by {}", output.exit));
             return Some(Judgement { outcome: Outcome::Crash, why });
         }
@@ -83,14 +84,24 @@ impl<'a> Judging<'a> {
                 }
             }
         }
+        if let Judge::Node(node) = self.judge
+            && let Some(reason) = node.skip_reason(output.exit, &stdout)
+        {
+            return Some(Judgement { outcome: Outcome::Skip, why: Some(reason) });
+        }
         let negative = matches!(
             self.judge,
-            Judge::Exception { negative: true, .. } | Judge::Phrases { negative: true, .. }
+            Judge::Exception { negative: true, .. }
+                | Judge::Phrases { negative: true, .. }
+                | Judge::Node(NodeJudge { negative: true, .. })
         );
         let (outcome, why) = match failure(self.judge, self.expected, output, &stdout, &stderr) {
             Err(too_long) => (Outcome::Fail, Some(too_long.to_string())),
             Ok(None) if negative => {
-                let why = "it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)";
+                let why = match self.judge {
+                    Judge::Node(_) => "it passed, but should fail (a known issue, or --expect-fail)",
+                    _ => "it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)",
+                };
                 (Outcome::Fail, Some(why.into()))
             }
             Ok(Some(_)) if negative => (Outcome::Pass, None),
@@ -163,6 +174,7 @@ fn failure<'t>(
             let negative = negative.as_ref();
             test262::failure(exit, stdout, stderr, stdout_lines, negative, uncaught, *harness_reports)
         }
+        Judge::Node(node) => node.failure(output, stdout, expected),
         // Judged with the outputs of other runs.
         Judge::Allocations { .. } => Ok(None),
     }

@@ -8,7 +8,7 @@ use super::printed::Watched;
 use super::search::Searches;
 use super::text::is_space;
 use super::word::WordSearch;
-use super::{allocations, exception, grokdump, lines, template, test262};
+use super::{allocations, exception, grokdump, lines, node, template, test262};
 
 /// Watches one stream for a judge.
 pub(super) struct Watcher<'a> {
@@ -108,6 +108,7 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
         (Judge::Phrases { required, forbidden, .. }, Stream::Stdout) => {
             required.iter().chain(forbidden).map(|text| regex::escape(text)).collect()
         }
+        (Judge::Node(_), Stream::Stdout) => vec![node::SKIP.into(), node::DEOPT.into()],
         (Judge::GrokDump, Stream::Stdout) => texts(&[grokdump::SHIPPING, grokdump::NON_SHIPPING]),
         (Judge::PlausibleGrokDump, Stream::Stdout) => texts(&grokdump::REQUIRED_TEXTS),
         _ => Vec::new(),

@@ -131,19 +131,22 @@ pub enum Question {
 }
 
 /// Which tests must not run on a machine while this one does, whatever run they belong to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exclusion {
     /// If the test is HEAVY: how many such tests its run allows at a time.
     pub max_heavy: Option<u16>,
     /// The test's group.
     pub group: Option<String>,
+    /// Whether the test is [serial](TestCase::serial), and runs in the machine's own network namespace.
+    #[serde(default)]
+    pub serial: bool,
 }
 
 impl Exclusion {
-    /// Returns that of a test; `None` if it may run beside any others.
-    pub fn of(case: &TestCase, max_heavy: u16) -> Option<Self> {
-        case.is_awaited()
-            .then(|| Self { max_heavy: case.heavy.then_some(max_heavy), group: case.group.clone() })
+    /// Returns that of a test; `None` if it may run beside any others. `isolated`: it gets a network namespace.
+    pub fn of(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
+        let (max_heavy, serial) = (case.heavy.then_some(max_heavy), case.serial && !isolated);
+        Some(Self { max_heavy, group: case.group.clone(), serial }).filter(|it| *it != Self::default())
     }
 }
 

@@ -200,6 +200,9 @@ mod tests {
                 unset_env: Vec::new(),
                 timeout: Duration::from_secs(300),
             })),
+            serial: false,
+            marked_flaky: None,
+            process: None,
             variant_flags: vec!["--stress-opt".into()],
             random_seed: Some(-7),
         }

@@ -114,6 +114,8 @@ pub struct EntryFile {
     pub literal: bool,
     /// Its entries, in the file's order.
     pub entries: Vec<Entry>,
+    /// The entry for tests that no other entry matches.
+    pub unlisted: Option<Entry>,
     /// Warnings for the user, each with its file and line.
     pub warnings: Vec<String>,
 }
@@ -136,7 +138,7 @@ impl EntryFile {
     /// Creates a file without entries.
     pub fn new(path: &Path, naming: Naming) -> Self {
         let (entries, warnings) = (Vec::new(), Vec::new());
-        Self { path: path.into(), naming, plain: false, literal: false, entries, warnings }
+        Self { path: path.into(), naming, plain: false, literal: false, entries, unlisted: None, warnings }
     }
 
     /// Finds the tests of entries that are paths of files, such as `test/s/a.sh`. `test_of` returns the full name of the
@@ -400,7 +402,8 @@ impl Layer {
         part: Option<(usize, bool)>,
     ) -> impl Iterator<Item = &'a Entry> + 'a {
         let entries = self.index.find(test).filter_map(|i| self.file.entries.get(i));
-        entries.filter(move |entry| entry.concerns(part))
+        let unlisted = self.file.unlisted.as_ref().filter(|_| self.index.find(test).next().is_none());
+        entries.filter(move |entry| entry.concerns(part)).chain(unlisted)
     }
 
     /// True if any entry has settings for its tests.

@@ -17,11 +17,40 @@ pub struct StatusFile {
     /// newer than the known versions. First the rules for all variants, then those of each of the run's variants.
     pub(super) may: (Rules, Vec<Rules>),
     pub(super) has_flags: bool,
+    /// True if its rules were added with the names of their tests.
+    pub(super) is_resolved: bool,
     pub(super) warnings: Vec<String>,
     pub(super) not_understood: Vec<String>,
 }
 
 impl StatusFile {
+    /// Creates a file without rules, for a kind of suite that finds the tests of each rule itself.
+    pub fn resolved(path: &Path) -> Self {
+        Self { path: path.into(), is_resolved: true, ..Self::default() }
+    }
+
+    /// Adds a rule for the tests with these names to a [resolved](Self::resolved) file.
+    pub fn add(&mut self, source: SourceRule, names: &[&str]) {
+        let rule = Rule { outcomes: source.outcomes, flags: Vec::new(), sources: vec![self.sources.len()] };
+        names.iter().for_each(|name| self.always.add_exact(name, rule.clone()));
+        self.sources.push(source);
+    }
+
+    /// Adds to the [warnings](Self::warnings).
+    pub fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
+    }
+
+    /// Whether rules that match no test are among its warnings already.
+    pub fn is_resolved(&self) -> bool {
+        self.is_resolved
+    }
+
+    /// Returns the path of the file that has one of its rules.
+    pub fn path_of<'a>(&'a self, rule: &'a SourceRule) -> &'a Path {
+        rule.file.as_deref().unwrap_or(&self.path)
+    }
+
     /// Returns the file's path.
     pub fn path(&self) -> &Path {
         &self.path

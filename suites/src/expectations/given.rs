@@ -5,7 +5,7 @@ use std::path::Path;
 use super::entries::{EntryFile, Naming};
 use super::file::StatusFile;
 use super::reading::Reading;
-use super::{jsc, plain, table};
+use super::{deno, jsc, plain, table};
 use crate::syntax::python::Diagnostic;
 
 /// The format of an expectations file.
@@ -19,6 +19,8 @@ enum Form {
     Plain,
     /// The format of JavaScriptCore's test262 runner.
     Jsc,
+    /// Deno's list of Node's tests.
+    Deno,
 }
 
 /// Returns a file's format, by its extension or otherwise by its first significant line.
@@ -28,10 +30,12 @@ fn form(path: &Path, text: &str) -> Form {
         Some("toml") => return Form::Table,
         Some("txt" | "list") => return Form::Plain,
         Some("yaml" | "yml") => return Form::Jsc,
+        Some("jsonc") => return Form::Deno,
         _ => {}
     }
     let mut lines = text.lines().map(str::trim).filter(|line| !(line.is_empty() || line.starts_with('#')));
     match lines.next() {
+        Some(line) if line == "{" || line.starts_with("{\"") => Form::Deno,
         Some("---") => Form::Jsc,
         Some(line) if line.starts_with("[[expect") => Form::Table,
         Some(line) if line == "[" || line.starts_with("[[") || line.starts_with("[ALWAYS") => Form::Status,
@@ -70,6 +74,7 @@ pub(crate) fn given(
             file.find_variants(reading.all_variants, reading.selected);
             EntryFile { plain: true, ..file }
         }),
+        Form::Deno => deno::read(path, text),
         Form::Jsc => jsc::read(path, text, naming),
     }
 }

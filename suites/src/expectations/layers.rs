@@ -138,7 +138,7 @@ impl Expectations {
         Some(AppliedRule {
             rule: &rule.rule,
             condition: &rule.condition,
-            file: self.own.path(),
+            file: self.own.path_of(rule),
             line: rule.line,
             outcomes: rule.outcomes,
             reason: None,

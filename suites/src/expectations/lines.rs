@@ -77,16 +77,7 @@ pub(super) fn read(mut file: StatusFile, text: &str, reading: Reading<'_>) -> Re
 fn close(file: &mut StatusFile, rules: &mut Vec<(String, Rule, usize)>, condition: &str) {
     for (name, mut rule, line) in rules.drain(..) {
         rule.sources = vec![file.sources.len()];
-        let (condition, outcomes) = (condition.to_owned(), rule.outcomes);
-        file.sources.push(SourceRule {
-            rule: name.clone(),
-            condition,
-            inner_conditions: Vec::new(),
-            line,
-            outcomes,
-            flags: Vec::new(),
-            unknown: None,
-        });
+        file.sources.push(SourceRule::new(&name, condition, line, rule.outcomes));
         file.always.add(&name, rule, |a, b| a | b);
     }
 }

@@ -4,10 +4,11 @@
 //! conditions over the [`Variables`] of a run, [`file`](mod@file) has the joined rules, and [`outcomes`] has the words
 //! of a rule. Until 2012, status files had a line-based syntax of their own ([`lines`]).
 //!
-//! Other expectations ([`table`], [`plain`], [`jsc`]) are [`entries`], which may also have [`TestSettings`]; [`layers`] puts them on top of a suite's own
+//! Other expectations ([`table`], [`plain`], [`jsc`], [`deno`]) are [`entries`], which may also have [`TestSettings`]; [`layers`] puts them on top of a suite's own
 //! status file.
 
 pub mod condition;
+pub mod deno;
 pub mod entries;
 pub mod file;
 mod given;

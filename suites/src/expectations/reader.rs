@@ -221,6 +221,7 @@ impl Reader<'_> {
             rule: text.to_owned(),
             condition: section.condition.into(),
             inner_conditions,
+            file: None,
             line,
             outcomes: rule.outcomes,
             flags: rule.flags.clone(),

@@ -1,6 +1,7 @@
 //! Rules that hold in this run, joined as V8 joins them, and indexed for lookup by test name.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 
 use super::outcomes::Outcomes;
 
@@ -13,6 +14,8 @@ pub struct SourceRule {
     pub condition: String,
     /// The conditions among its outcomes that hold, as written.
     pub inner_conditions: Vec<String>,
+    /// Its file, if that is not the suite's own status file.
+    pub file: Option<PathBuf>,
     /// Its line, from 1.
     pub line: usize,
     /// The words that it sets in this run.
@@ -21,6 +24,23 @@ pub struct SourceRule {
     pub flags: Vec<String>,
     /// Why it is unknown whether the rule holds, or what all of its words mean.
     pub unknown: Option<String>,
+}
+
+impl SourceRule {
+    /// Creates a rule that has only words.
+    pub fn new(rule: &str, condition: &str, line: usize, outcomes: Outcomes) -> Self {
+        let (rule, condition) = (rule.into(), condition.into());
+        Self {
+            rule,
+            condition,
+            inner_conditions: Vec::new(),
+            file: None,
+            line,
+            outcomes,
+            flags: Vec::new(),
+            unknown: None,
+        }
+    }
 }
 
 /// Rules with the same text, joined.
@@ -70,6 +90,11 @@ impl Rules {
             }
         };
         if joined.sources.is_empty() { *joined = rule } else { joined.join(rule, join) }
+    }
+
+    /// Adds the words of a rule to those of the test with this very name.
+    pub(super) fn add_exact(&mut self, name: &str, rule: Rule) {
+        self.exact.entry(name.into()).or_default().join(rule, |one, other| one | other);
     }
 
     /// Returns the rules that match a test's name.

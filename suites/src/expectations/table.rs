@@ -73,6 +73,7 @@ impl Expect {
             retries: self.retries,
             group: self.group.as_ref().map(|group| group.get_ref().clone()),
             setup: self.setup.as_ref().map(setup).transpose()?,
+            ..TestSettings::default()
         })
     }
 }
@@ -367,7 +368,7 @@ mod tests {
             timeout: Some(Duration::from_millis(1500)),
             retries: Some(2),
             group: Some("db".into()),
-            setup: None,
+            ..TestSettings::default()
         };
         assert_eq!(entry.settings, settings);
         let whole = file("[[expect]]\ntests = 'a'\ntimeout = 5\n").unwrap();

@@ -1,5 +1,6 @@
 //! Settings of single tests, from `[[expect]]` tables.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_messages::{SetupCommand, TestCase, TestGroup};
@@ -15,6 +16,8 @@ pub struct TestSettings {
     pub group: Option<String>,
     /// The command that must have succeeded before.
     pub setup: Option<SetupCommand>,
+    /// Further variables.
+    pub env: BTreeMap<String, String>,
 }
 
 impl TestSettings {
@@ -30,6 +33,7 @@ impl TestSettings {
             retries: self.retries.or(below.retries),
             group: self.group.or(below.group),
             setup: self.setup.or(below.setup),
+            env: below.env.into_iter().chain(self.env).collect(),
         }
     }
 
@@ -46,12 +50,14 @@ impl TestSettings {
             self.group.as_ref().map(|group| format!("group = {group}")),
             self.setup.as_ref().map(|setup| format!("setup = {}", setup.relative_argv().join(" "))),
         ];
-        settings.into_iter().flatten().collect()
+        let env = self.env.iter().map(|(name, value)| format!("env = {name}={value}"));
+        settings.into_iter().flatten().chain(env).collect()
     }
 
     /// Applies the settings to a test case.
     pub fn apply(self, case: &mut TestCase) {
         case.timeout = self.timeout.unwrap_or(case.timeout);
+        case.env.extend(self.env);
         case.retries = self.retries.or(case.retries);
         case.group = self.group.or_else(|| case.group.take());
         case.setup = self.setup.map(Box::new).or_else(|| case.setup.take());

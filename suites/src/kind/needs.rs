@@ -39,6 +39,12 @@ pub enum Bound {
     /// The words before the command name programs of this machine.
     #[error("--command-prefix is for this machine")]
     Prefix,
+    /// The same for Node's option.
+    #[error("--special-command is for this machine")]
+    SpecialCommand,
+    /// A suite talks to other machines, which peers do not allow by default.
+    #[error("the suite {0} needs the network")]
+    Network(String),
     /// A suite is not part of the tree.
     #[error("the suite {0} lies outside the tree")]
     Suite(String),

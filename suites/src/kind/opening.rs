@@ -5,7 +5,7 @@ use std::{fmt, fs};
 
 use super::{Missing, SuiteKind};
 use crate::expectations::{EntryFile, Reading, StatusFile};
-use crate::files::select::Pattern;
+use crate::files::select::{Pattern, Selector};
 use crate::kit::error::OpenError;
 use crate::kit::place::Place;
 
@@ -29,6 +29,11 @@ pub trait Loader: Send + Sync {
     /// Returns the pattern for the tests that a typed path in such a suite's directory selects, or `None` if it selects
     /// none.
     fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern>;
+
+    /// Returns the selectors for one of TESTS that has a form of this kind's own. `suites` are those of the tree.
+    fn selectors(&self, _text: &str, _suites: &[String]) -> Option<Vec<Selector>> {
+        None
+    }
 
     /// Returns the suite's name if the whole tree is one suite of this kind. The suite's directory is then the root.
     fn whole_tree(&self) -> Option<&'static str> {
@@ -110,8 +115,10 @@ pub struct Opening<'a> {
 /// A suite after opening.
 #[derive(Debug, Default)]
 pub struct Opened {
-    /// The suite; `None` if its program is not built.
+    /// The suite; `None` if its program is not built, or if it is refused.
     pub suite: Option<Box<dyn SuiteKind>>,
+    /// Why it is refused, with its name. The other suites run, but the run fails.
+    pub refused: Option<String>,
     /// The suite's own status file.
     pub status: StatusFile,
     /// Further expectations from the suite's directory; later files override earlier ones.

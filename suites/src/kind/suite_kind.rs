@@ -42,6 +42,16 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// Returns whether a test runs `program`, one of [`Self::programs`].
     fn runs(&self, test: TestKey, program: &Program) -> bool;
 
+    /// True if the tests are [serial](TestCase::serial).
+    fn is_serial(&self) -> bool {
+        false
+    }
+
+    /// Returns what tells a test from an earlier one of the same name, if there is one.
+    fn detail(&self, _test: TestKey) -> Option<&'static str> {
+        None
+    }
+
     /// True if the tests get the caller's LANG. V8's runner sets it to `en_US.UTF-8` (V8 9.2 `base_runner.py`).
     fn keeps_lang(&self) -> bool {
         false

@@ -186,6 +186,15 @@ pub enum OpenError {
         /// The builds that exist, such as `x64.release`.
         found: Vec<String>,
     },
+    /// A checkout of Node.js has no binary.
+    #[error("there is no node binary: looked for {}\n    build it with make, or name one with --shell", .tried.join(", "))]
+    NoNode {
+        /// The paths that were tried, relative to the root.
+        tried: Vec<String>,
+    },
+    /// All selected suites are refused.
+    #[error("{}", .0.join("\n    "))]
+    Refused(Vec<String>),
     /// A checkout of test262 lacks its harness.
     #[error("{} looks like test262, but has no harness/assert.js: tests cannot run without the harness", .0.display())]
     NoHarness(PathBuf),
@@ -254,6 +263,8 @@ impl OpenError {
             | Self::BuildConfig { .. }
             | Self::NothingBuilt { .. }
             | Self::NoBuild { .. }
+            | Self::NoNode { .. }
+            | Self::Refused(_)
             | Self::NoHarness(_)
             | Self::NoBuildOf { .. }
             | Self::Read { .. } => 5,

@@ -15,6 +15,7 @@ pub mod error;
 pub mod facts;
 #[cfg(test)]
 pub mod for_tests;
+pub mod node_options;
 pub mod options;
 pub mod place;
 pub mod search_path;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::ListRunner;
 
 use crate::kit::facts::FilterFacts;
+use crate::kit::node_options::NodeOptions;
 use crate::kit::shard::Shard;
 use crate::syntax::filter::TestFilter;
 
@@ -95,10 +96,12 @@ pub struct Options {
     pub shell: Shell,
     /// The directory of the shells (`--shell-dir`), relative to the root, which replaces the build's.
     pub shell_dir: Option<PathBuf>,
-    /// For test262 without V8: a kind of host or a host file (`--host`); `None`: determined by the shell's name.
+    /// For test262 without V8, and for Node: a kind of host or a host file (`--host`); `None`: determined by the shell's name.
     pub host: Option<String>,
     /// For test262 without V8: lists such as `+Temporal,-Atomics` (`--features`).
     pub features: Vec<String>,
+    /// The options for a Node.js checkout.
+    pub node: NodeOptions,
     /// The runner of V8 whose flags and expectations apply (`--framework`).
     pub framework: Framework,
     /// Whether tests are only listed, not run. The build's programs must then exist only if they list their own tests.
@@ -145,6 +148,7 @@ impl Default for Options {
             shell_dir: None,
             host: None,
             features: Vec::new(),
+            node: NodeOptions::default(),
             framework: Framework::default(),
             lists: false,
         }

@@ -35,4 +35,6 @@ pub enum Sharding {
     Tests,
     /// Round-robin by test instance, suite by suite (V8 3 to 5).
     Subtests,
+    /// Round-robin by the path of the file (Node).
+    Files,
 }

@@ -416,6 +416,9 @@ impl<'a> SelectionContext<'a> {
         if places.is_all(text) {
             return of_suites(known);
         }
+        if let Some(selectors) = self.kinds.iter().find_map(|kind| kind.selectors(text, known)) {
+            return selectors;
+        }
         if let Some(selector) = places.selector(text).or_else(|| missing_file(text, test_root, root, known)) {
             return vec![selector];
         }

@@ -9,7 +9,7 @@ use crate::kit::options::{Options, Shell};
 use crate::plan::kinds::has_only_custom_suites;
 use crate::v8::build::Build;
 use crate::v8::dialect::Detected;
-use crate::v8::facts::{D8, RunFacts, TreeFacts, program};
+use crate::v8::facts::{RunFacts, TreeFacts, program};
 
 /// A description of a tree for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Description {
 
     /// Describes a tree without looking at its suites.
     pub(crate) fn of_ground(options: &Options, ground: &TreeFacts) -> Self {
-        let shell = program(options, &ground.build, D8);
+        let shell = program(options, &ground.build, ground.detected.dialect, ground.detected.dialect.shell);
         Self {
             has_product: has_product(options, ground.has_runner, &ground.detected, &ground.build),
             build_dir: ground.build.dir.clone(),
@@ -84,7 +84,7 @@ impl Description {
                 none if none.is_empty() => "programs of their own".into(),
                 engines => engines,
             },
-            main_engine: main_engine(&run.options, &run.program(D8)),
+            main_engine: main_engine(&run.options, &run.program(run.dialect.shell)),
             suites: suites.map(String::from).collect(),
             dialect: run.detected.to_string(),
             assumed: run.detected.assumed,

@@ -9,8 +9,9 @@ use flotilla_messages::hash::Fnv;
 use flotilla_messages::{CaseId, Cases, Entry, Skip, TestCase, TestGroup, Unrunnable};
 
 use crate::expectations::{AppliedRule, Outcomes};
-use crate::files::select::{Pattern, Selector};
+use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::{SkippedByHost, Source, Strictness, TestFlags};
+use crate::kit::node_options::FlakyTests;
 use crate::kit::options::{Filter, Framework};
 use crate::kit::shard::{Shard, Sharding};
 use crate::plan::instance::TestInstance;
@@ -44,6 +45,8 @@ pub(crate) enum SkipReason {
     Slow,
     /// The option `--pass-fail-tests`.
     PassFail,
+    /// The option `--flaky-tests`.
+    Flaky,
     /// test262 by itself: the host, or `--features`.
     SkippedByHost,
     /// The build, which can run no test of the suite.
@@ -59,7 +62,9 @@ impl Tree {
     /// Returns the skipped tests that were requested by name and of which no instance runs.
     pub(crate) fn skipped_by_name(&self) -> Vec<Listed> {
         let exact = |selector: &Selector| match &selector.pattern {
-            Pattern::Exact(name) if selector.is_typed() => Some((selector.suite.clone(), name.clone())),
+            Pattern::Exact(name) if selector.origin == Origin::Named => {
+                Some((selector.suite.clone(), name.clone()))
+            }
             _ => None,
         };
         let named: HashSet<(String, String)> = self.selectors.iter().filter_map(exact).collect();
@@ -152,6 +157,10 @@ impl Tree {
             Some(SkipReason::Slow)
         } else if options.pass_fail_tests.leaves_out(outcomes.is_pass_or_fail()) {
             Some(SkipReason::PassFail)
+        } else if options.node.flaky_tests == FlakyTests::Skip
+            && outcomes.has(Outcomes::FLAKY | Outcomes::SLOW)
+        {
+            Some(SkipReason::Flaky)
         } else {
             None
         }
@@ -203,6 +212,7 @@ impl Tree {
             }
             SkipReason::Slow => option("--slow-tests", options.slow_tests),
             SkipReason::PassFail => option("--pass-fail-tests", options.pass_fail_tests),
+            SkipReason::Flaky => option("--flaky-tests", Filter::Skip),
             SkipReason::SkippedByHost => {
                 self.skipped_by_host(index, test_file).map(|skipped| skipped.reason).unwrap_or_default()
             }
@@ -387,6 +397,9 @@ impl Tree {
             Sharding::Hash => {
                 return has_hash(shard, |piece| self.variant_id_pieces(index, test_file, instance, piece));
             }
+            Sharding::Files => {
+                return self.shard_members.contain(instance.id(index), || self.by_files(shard));
+            }
             Sharding::Tests => false,
             Sharding::Subtests => true,
         };
@@ -396,6 +409,16 @@ impl Tree {
         };
         self.shard_members
             .contain(instance.id(index), || by_turns(shard, by_suite, self.test_files(), runnable))
+    }
+
+    /// Returns the instances of a shard when those that would run are assigned in turn, by the paths of their files.
+    fn by_files(&self, shard: Shard) -> HashSet<CaseId> {
+        let ids = self.test_files().iter().flat_map(|(index, test_file)| {
+            self.runnable(index, test_file).into_iter().map(move |(instance, _)| instance.id(index))
+        });
+        let mut ids: Vec<CaseId> = ids.collect();
+        ids.sort_by_cached_key(|id| self.source_file(*id).map(PathBuf::into_os_string));
+        (0..).zip(ids).filter_map(|(position, id)| shard.has_position(position).then_some(id)).collect()
     }
 
     /// True if a test is left out before variants are applied.
@@ -481,6 +504,10 @@ impl Tree {
         let Some(variant) = instance.variant else { return };
         piece(".VariantProc-");
         piece(self.variants.get(variant).map_or("", |variant| variant.name.as_str()));
+        if let Some(detail) = self.suite(test_file).and_then(|suite| suite.kind.detail(test_file.key)) {
+            piece("-");
+            piece(detail);
+        }
         piece(if instance.strict { "-strict-" } else { "-" });
         piece(&self.variant_number(test_file, variant).to_string());
         if instance.second_phase
@@ -533,6 +560,7 @@ impl Cases for Tree {
                     id: instance.id(index),
                     slow: self.is_slow(outcomes),
                     heavy: outcomes.has(Outcomes::HEAVY),
+                    serial: self.suite(test_file).is_some_and(|suite| suite.kind.is_serial()),
                     group: self.group(test_file, instance),
                     history_key: hash.finish(),
                 }

@@ -5,8 +5,12 @@ use std::sync::Arc;
 
 use crate::custom::{self, CustomLoader};
 use crate::kind::Loader;
+use crate::kit::error::OpenError;
+use crate::kit::options::Options;
+use crate::node::{self, NodeLoader};
 use crate::test262::Test262Loader;
-use crate::v8::facts::{D8, RunFacts};
+use crate::v8::dialect::Layout;
+use crate::v8::facts::{RunFacts, TreeFacts};
 use crate::v8::suites::V8Loader;
 
 /// The file with which users describe a suite that no other kind recognizes.
@@ -18,6 +22,8 @@ struct KnownKind {
     is_root: fn(&Path) -> bool,
     /// The kind's [`Loader::is_suite`].
     is_suite: fn(&Path, &str) -> bool,
+    /// Whether trees of a layout can have such suites. V8 and Node both have files called `testcfg.py`.
+    occurs: fn(Layout) -> bool,
     /// Creates the kind's loader for a run.
     loader: fn(&Arc<RunFacts>) -> Box<dyn Loader>,
 }
@@ -28,16 +34,25 @@ const KINDS: &[KnownKind] = &[
     KnownKind {
         is_root: CustomLoader::is_root,
         is_suite: CustomLoader::is_suite,
+        occurs: |_| true,
         loader: |run| Box::new(custom(run)),
+    },
+    KnownKind {
+        is_root: NodeLoader::is_root,
+        is_suite: NodeLoader::is_suite,
+        occurs: |layout| layout == Layout::Node,
+        loader: |run| Box::new(NodeLoader::new(Arc::clone(run))),
     },
     KnownKind {
         is_root: Test262Loader::is_root,
         is_suite: Test262Loader::is_suite,
+        occurs: |layout| layout != Layout::Node,
         loader: |run| Box::new(Test262Loader::new(Arc::clone(run))),
     },
     KnownKind {
         is_root: V8Loader::is_root,
         is_suite: V8Loader::is_suite,
+        occurs: |layout| layout != Layout::Node,
         loader: |run| Box::new(V8Loader::new(Arc::clone(run))),
     },
 ];
@@ -49,7 +64,7 @@ pub fn is_root(dir: &Path) -> bool {
 
 /// Returns whether a directory is the root of a tree all of whose suites are described by a `suite.toml`.
 pub fn has_only_custom_suites(dir: &Path) -> bool {
-    CustomLoader::is_root(dir) && !Test262Loader::is_root(dir) && !V8Loader::is_root(dir)
+    CustomLoader::is_root(dir) && !is_node(dir) && !Test262Loader::is_root(dir) && !V8Loader::is_root(dir)
 }
 
 /// Returns whether the directory `suites`, which contains a tree's suites, has one called `name`. Looks only at which
@@ -60,7 +75,20 @@ pub fn has_suite(suites: &Path, name: &str) -> bool {
 
 /// Returns the loaders of all kinds, in the order in which they are tried for a directory.
 pub fn kinds(run: &Arc<RunFacts>) -> Vec<Box<dyn Loader>> {
-    KINDS.iter().map(|kind| (kind.loader)(run)).collect()
+    KINDS.iter().filter(|kind| (kind.occurs)(run.dialect.layout)).map(|kind| (kind.loader)(run)).collect()
+}
+
+/// Returns whether a directory is a checkout of Node.js.
+pub fn is_node(root: &Path) -> bool {
+    node::is_tree(root)
+}
+
+/// Reads the tree and the build that the options select.
+///
+/// # Errors
+/// A problem with the build's configuration or the tree's tables.
+pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
+    if is_node(&options.root) { node::ground(options) } else { TreeFacts::read(options) }
 }
 
 /// Creates the loader of custom suites. They do not use V8's rules.
@@ -68,7 +96,7 @@ fn custom(run: &RunFacts) -> CustomLoader {
     let build = run.options.shell_dir.as_ref().map(|dir| run.root().join(dir));
     CustomLoader {
         root: run.root().to_owned(),
-        shell: run.program(D8),
+        shell: run.program(run.dialect.shell),
         build: build.or_else(|| run.build.dir.clone()),
         prefix: run.prefix.clone(),
         on_predictable_build: run.is_predictable(),
@@ -82,20 +110,21 @@ mod tests {
 
     use super::*;
     use crate::kit::for_tests::tree;
-    use crate::kit::options::Options;
     use crate::plan::products::Products;
     use crate::plan::repeats::Repeats;
     use crate::plan::tree::Tree;
 
     #[test]
     fn each_kind_recognizes_the_roots_of_its_trees() {
-        const NONE: [bool; 3] = [false; 3];
-        const CUSTOM: [bool; 3] = [true, false, false];
-        const TEST262: [bool; 3] = [false, true, false];
-        const V8: [bool; 3] = [false, false, true];
+        const NONE: [bool; 4] = [false; 4];
+        const CUSTOM: [bool; 4] = [true, false, false, false];
+        const NODE: [bool; 4] = [false, true, false, false];
+        const TEST262: [bool; 4] = [false, false, true, false];
+        const V8: [bool; 4] = [false, false, false, true];
         for (files, expected) in [
             (["test/mjsunit/mjsunit.status", "a"], V8),
             (["test/other/testcfg.py", "a"], V8),
+            (["test/testpy/__init__.py", "a"], NODE),
             (["test/mine/suite.toml", "a"], CUSTOM),
             (["harness/assert.js", "test/a/a.js"], TEST262),
             (["test/language/a.js", "test/built-ins/a.js"], TEST262),

@@ -137,6 +137,7 @@ impl Tree {
             (true, true) => Some("strict fail-phase-reverse"),
         };
         let detail = if strictness == Strictness::Module { Some("module") } else { detail };
+        let detail = detail.or_else(|| suite.kind.detail(test_file.key));
         TestName {
             suite: suite.name.clone(),
             name: self.test_files().name(test_file).into(),

@@ -19,7 +19,7 @@ use crate::plan::cache::Cache;
 use crate::plan::choose::{Selected, SelectionContext};
 use crate::plan::description::Description;
 use crate::plan::instance::TestInstance;
-use crate::plan::kinds::{SUITE_FILE, kinds};
+use crate::plan::kinds::{SUITE_FILE, ground, kinds};
 use crate::plan::narrow::Narrowing;
 use crate::plan::shard::Members;
 use crate::plan::suite::Suite;
@@ -38,7 +38,7 @@ impl Tree {
     /// Any problem with these files or with the options; see [`OpenError::exit_code`].
     pub fn open(mut options: Options) -> Result<Self, OpenError> {
         options.root = normalize(&options.root);
-        let ground = TreeFacts::read(&options)?;
+        let ground = ground(&options)?;
         let variants = selected_variants(&options, &ground)?;
         let run = Arc::new(RunFacts::new(options, ground)?);
         let variables = variables(&run.options, &run.build, &run.tables, &run.detected, &run.extra_flags)?;
@@ -66,13 +66,14 @@ impl Tree {
 
         let holds = |variable: &str| variables.holds(variable);
         let conflicts_of = |variant| Conflicts::new(&run.tables, run.dialect.contradictions, variant, holds);
-        let Found { suites, missing, given, variants: all_variants } = opened;
+        let Found { suites, refused, missing, given, variants: all_variants } = opened;
         narrowing.prefer_printed_names(&suites, &names(&variants));
         let names = all_variants.iter().map(|variant| Some(variant.name.as_str()));
         Ok(Self {
             conflicts: names.map(conflicts_of).collect(),
             base_conflicts: conflicts_of(None),
             unsupported,
+            refused,
             not_understood: notes.not_understood.clone(),
             missing,
             narrowing,
@@ -100,7 +101,7 @@ impl Description {
     /// Any problem with the build's configuration or the tree's tables.
     pub fn of(mut options: Options) -> Result<Self, OpenError> {
         options.root = normalize(&options.root);
-        let ground = TreeFacts::read(&options)?;
+        let ground = ground(&options)?;
         Ok(Self::of_ground(&options, &ground))
     }
 }
@@ -159,6 +160,8 @@ struct Openings<'a> {
 /// Results of opening suites.
 struct Found {
     suites: Vec<Suite>,
+    /// Why suites are refused.
+    refused: Vec<String>,
     /// Programs that are not built, of suites that were selected only through groups.
     missing: Vec<Missing>,
     /// The files given with `--expectations`.
@@ -181,7 +184,7 @@ impl Openings<'_> {
         };
         let given = expectations(self.among, self.directories, reading)?;
         let mut suites = Vec::with_capacity(chosen.len());
-        let mut missing: Vec<Missing> = Vec::new();
+        let (mut missing, mut refused): (Vec<Missing>, Vec<String>) = Default::default();
         for Candidate { name, dir, also, open, .. } in chosen {
             let opening = Opening {
                 name: &name,
@@ -191,10 +194,12 @@ impl Openings<'_> {
                 is_whole: self.selectors.iter().any(|one| one.suite == name && one.pattern == Pattern::All),
                 also: also.and_then(|name| self.variants.iter().position(|variant| variant.name == name)),
             };
-            let Opened { suite, status, more, missing: lacking, warnings, not_understood } = open(&opening)?;
+            let Opened { suite, refused: why, status, more, missing: lacking, warnings, not_understood } =
+                open(&opening)?;
             notes.warnings.extend(warnings);
             notes.not_understood.extend(not_understood);
             missing.extend(lacking);
+            refused.extend(why);
             let Some(kind) = suite else { continue };
             let of_suite = |(_, selector): &(usize, &Selector)| selector.suite == name;
             let filter = NameFilter::new(self.selectors.iter().enumerate().filter(of_suite));
@@ -202,6 +207,9 @@ impl Openings<'_> {
             let files = more.into_iter().map(Arc::new).chain(given.iter().map(Arc::clone));
             let layers = files.map(|file| Layer::new(&file, &name)).collect();
             suites.push(Suite { status: Expectations::new(status, layers), filter, kind, name });
+        }
+        if suites.is_empty() && !refused.is_empty() {
+            return Err(OpenError::Refused(refused));
         }
         if suites.is_empty() {
             return Err(OpenError::NothingBuilt {
@@ -211,7 +219,7 @@ impl Openings<'_> {
         for suite in &suites {
             notes.not_understood.extend_from_slice(suite.status.own().not_understood());
         }
-        Ok(Found { suites, missing, given, variants: self.variants })
+        Ok(Found { suites, refused, missing, given, variants: self.variants })
     }
 }
 

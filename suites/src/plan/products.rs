@@ -26,6 +26,7 @@ use crate::plan::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed};
 use crate::plan::shuffle::shuffled;
 use crate::plan::suite::Suite;
 use crate::plan::tree::Tree;
+use crate::v8::dialect::Layout;
 
 /// The number of listed tests after which endless repeats start no further round. Each listed test takes forty bytes
 /// until the run ends.
@@ -185,6 +186,11 @@ impl Products {
         self.trees().flat_map(|tree| tree.unsupported().iter().cloned()).collect()
     }
 
+    /// Returns why selected suites are refused, each with its name. Their tests are left out.
+    pub fn refused(&self) -> &[String] {
+        self.trees().next().map_or(&[], |tree| &tree.refused)
+    }
+
     /// Returns the number of things that were not understood in trees newer than the known versions.
     pub fn not_understood(&self) -> usize {
         self.trees().map(|tree| tree.not_understood()).sum()
@@ -337,7 +343,8 @@ impl Products {
     pub fn is_v8(&self) -> bool {
         self.trees().any(|tree| {
             let run = &tree.run;
-            run.has_runner || run.detected.version.is_some() || run.build.config.is_some()
+            let has_version = run.detected.version.is_some() && run.dialect.layout != Layout::Node;
+            run.has_runner || has_version || run.build.config.is_some()
         })
     }
 

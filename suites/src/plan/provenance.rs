@@ -201,16 +201,15 @@ impl Explained<'_> {
 
     fn rules(&self, instance: TestInstance) -> Vec<MatchedRule> {
         let (name, own) = (self.tree.test_files().name(self.file), self.suite.status.own());
-        let text = read(&self.tree.run.root().join(own.path())).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
         let sources = own.matching(name, instance.variant).flat_map(|rule| &rule.sources);
         let of_source = |source: &SourceRule| {
             let conditions: Vec<&String> =
                 [&source.condition].into_iter().chain(&source.inner_conditions).collect();
+            let text = read(&self.tree.run.root().join(own.path_of(source))).unwrap_or_default();
             MatchedRule {
-                rule: rule(&source.rule, &conditions).at(own.path(), source.line),
+                rule: rule(&source.rule, &conditions).at(own.path_of(source), source.line),
                 says: says(source.outcomes, &source.flags),
-                comment: comment_above(&text, source.line),
+                comment: comment_above(&String::from_utf8_lossy(&text), source.line),
             }
         };
         let mut rules: Vec<_> = sources.filter_map(|at| own.sources().get(*at)).map(of_source).collect();

@@ -40,6 +40,7 @@ mod tests {
             id: CaseId(id),
             slow: false,
             heavy: false,
+            serial: false,
             group: None,
             history_key: mixed(id % 100),
         };

@@ -36,6 +36,8 @@ pub struct Tree {
     /// The facts that all tests share.
     pub(crate) run: Arc<RunFacts>,
     pub(crate) unsupported: Vec<String>,
+    /// Why selected suites are refused, each with its name.
+    pub(crate) refused: Vec<String>,
     /// Programs that the build lacks, of suites that were selected only through groups.
     pub(crate) missing: Vec<Missing>,
     /// What was not understood in a tree newer than the known versions, each with its place.

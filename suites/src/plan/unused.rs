@@ -61,7 +61,7 @@ impl<'a> Used<'a> {
 fn of_status(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
     unused.extend_from_slice(status.warnings());
     let mut seen = BTreeSet::new();
-    for rule in status.sources() {
+    for rule in status.sources().iter().filter(|_| !status.is_resolved()) {
         let (text, whole) = match rule.rule.strip_suffix('*') {
             Some(prefix) => (prefix, false),
             None => (rule.rule.as_str(), true),

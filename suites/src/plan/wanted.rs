@@ -8,8 +8,8 @@ use crate::files::select::{NameFilter, Selector};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::plan::choose::SelectionContext;
-use crate::plan::kinds::kinds;
-use crate::v8::facts::{RunFacts, TreeFacts};
+use crate::plan::kinds::{ground, kinds};
+use crate::v8::facts::RunFacts;
 
 /// The selected tests: suites, tests, globs, groups and paths, with the meaning that they have in a run.
 #[derive(Debug)]
@@ -72,6 +72,6 @@ impl Wanted {
 fn run_facts(options: &Options) -> Result<Arc<RunFacts>, OpenError> {
     let mut options = options.clone();
     options.root = normalize(&options.root);
-    let ground = TreeFacts::read(&options)?;
+    let ground = ground(&options)?;
     Ok(Arc::new(RunFacts::new(options, ground)?))
 }

@@ -60,7 +60,7 @@ impl TreeFacts {
         let build = &self.build;
         let named = !matches!(options.variants.as_deref(), None | Some("exhaustive"));
         match self.detected.dialect.layout {
-            Layout::Configured | Layout::Bare => {
+            Layout::Configured | Layout::Bare | Layout::Node => {
                 build.has(Property::Predictable) || build.has(Property::Msan)
             }
             Layout::PerMode => {
@@ -143,7 +143,7 @@ impl RunFacts {
 
     /// Returns the program that a shell's name stands for.
     pub fn program(&self, shell: &str) -> Program {
-        program(&self.options, &self.build, shell)
+        program(&self.options, &self.build, self.dialect, shell)
     }
 
     /// Returns the missing program of `shell` if its file does not exist.
@@ -178,16 +178,17 @@ impl RunFacts {
     }
 }
 
-/// Returns the program that a shell's name stands for. An engine chosen by `--shell` stands in for `d8` only.
-pub fn program(options: &Options, build: &Build, shell: &str) -> Program {
+/// Returns the program that a shell's name stands for. An engine chosen by `--shell` stands in for the dialect's
+/// shell only.
+pub fn program(options: &Options, build: &Build, dialect: &Dialect, shell: &str) -> Program {
     let root = &options.root;
     if shell == PYTHON {
         return Program::Shell(Arg::Text(on_path(shell)));
     }
-    let is_d8 = shell == D8;
+    let is_main = shell == dialect.shell;
     let dir = match (&options.shell, &options.shell_dir) {
-        (Shell::Builtin, _) if is_d8 => return Program::Builtin,
-        (Shell::Path(path), _) if is_d8 => {
+        (Shell::Builtin, _) if is_main => return Program::Builtin,
+        (Shell::Path(path), _) if is_main => {
             return Program::Shell(Arg::below(root, &normalize(&root.join(path))));
         }
         (_, Some(dir)) => Some(root.join(dir)),
@@ -195,7 +196,7 @@ pub fn program(options: &Options, build: &Build, shell: &str) -> Program {
     };
     match dir {
         Some(dir) => Program::Shell(Arg::below(root, &normalize(&dir.join(shell)))),
-        None if is_d8 => Program::Builtin,
+        None if is_main => Program::Builtin,
         None => Program::Shell(Arg::Text(shell.into())),
     }
 }

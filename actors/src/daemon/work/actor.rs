@@ -428,9 +428,10 @@ impl Handler<ExecutorEvent> for WorkSession {
                 self.suite.clone_from(&name.suite);
                 Input::Started { lease: lease.0, name }
             }
-            // Only proxies emit these events.
+            // Only runs and their proxies emit these events.
             ExecutorEventKind::Queued { .. }
             | ExecutorEventKind::Slots(_)
+            | ExecutorEventKind::IsolatesSerial
             | ExecutorEventKind::HasChanges => return,
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_messages::packet::{Engine, Native, SignedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_messages::{Arg, Fingerprint, Part, Program, TestCase};
+use flotilla_messages::{Arg, Fingerprint, Part, ProcessSetup, Program, TestCase};
 
 use crate::content::engine::Host;
 
@@ -88,7 +88,9 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
             Program::Shell(_) => return Err("a program that is not below the root".into()),
         }
     }
-    let expected = case.expected_file.iter().map(|arg| ("the expected output", arg));
+    let process = case.process.as_deref();
+    let input = process.and_then(ProcessSetup::input).map(|arg| ("the input", arg));
+    let expected = case.expected_file.iter().map(|arg| ("the expected output", arg)).chain(input);
     let args = case.args.iter().chain(setup.iter().flat_map(|setup| &setup.args));
     for (what, arg) in args.map(|arg| ("an argument", arg)).chain(expected) {
         match arg {
@@ -113,7 +115,9 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
             below("a file beside the test's", path)?;
         }
     }
-    let mut variables = case.env.keys().chain(setup.iter().flat_map(|setup| setup.env.keys()));
+    let supplied = process.iter().flat_map(|process| &process.supplied).map(|(name, _)| name);
+    let mut variables =
+        case.env.keys().chain(supplied).chain(setup.iter().flat_map(|setup| setup.env.keys()));
     match variables.find(|name| !is_passed_on(name)) {
         Some(name) => {
             Err(format!("the variable '{}' is reserved for this machine", untrusted_text(name, NAME)))

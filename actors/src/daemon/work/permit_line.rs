@@ -1,4 +1,4 @@
-//! Keeps HEAVY tests and the tests of a group apart, across all runs that use this machine.
+//! Keeps HEAVY tests, serial tests and the tests of a group apart, across all runs that use this machine.
 //!
 //! Such tests stand in one line until they end. A test gets its permit when none of those before it is in its way, so
 //! that nobody waits for ever.
@@ -51,8 +51,10 @@ impl PermitLine {
     /// Gives out the permits that are due, and returns their tests.
     pub fn permit(&mut self) -> Vec<(Party, u64)> {
         let (mut heavy, mut most, mut groups, mut new) = (0, u16::MAX, BTreeSet::new(), Vec::new());
+        let mut has_serial = false;
         for InLine { party, test, exclusion, permitted } in &mut self.0 {
             let mut is_free = exclusion.group.as_deref().is_none_or(|group| groups.insert(group));
+            is_free &= !(exclusion.serial && std::mem::replace(&mut has_serial, true));
             if let Some(allowed) = exclusion.max_heavy {
                 // The strictest run decides.
                 most = most.min(allowed.max(1));

@@ -65,7 +65,7 @@ pub enum Input {
 pub struct Sharing {
     slots: u16,
     claimed: u16,
-    /// Whether each job has a network namespace. Its groups then meet no others.
+    /// Whether each job has a network namespace. Its groups and serial tests then meet no others.
     isolated: bool,
     jobs: BTreeMap<LinkId, Sharer>,
     line: PermitLine,
@@ -193,6 +193,7 @@ impl Sharing {
             Demand::Waits(lease, None) => job.waiting.push_back(lease),
             Demand::Waits(lease, Some(mut exclusion)) => {
                 exclusion.group.take_if(|_| self.isolated);
+                exclusion.serial &= !self.isolated;
                 job.excluding.push_back((lease, exclusion));
             }
             Demand::Recalled(lease) => {

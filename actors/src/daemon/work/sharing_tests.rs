@@ -135,10 +135,17 @@ fn a_lone_job_has_a_queue_until_somebody_else_needs_a_slot() {
 }
 
 #[test]
-fn a_network_namespace_frees_groups_from_the_local_run_but_not_heavy_tests() {
-    let group = Exclusion { max_heavy: None, group: Some("db".into()) };
-    let heavy = Exclusion { max_heavy: Some(1), group: None };
-    for (exclusion, isolated, waits) in [(&group, false, true), (&group, true, false), (&heavy, true, true)] {
+fn a_network_namespace_frees_groups_and_serial_tests_from_the_local_run_but_not_heavy_tests() {
+    let group = Exclusion { group: Some("db".into()), ..Exclusion::default() };
+    let heavy = Exclusion { max_heavy: Some(1), ..Exclusion::default() };
+    let serial = Exclusion { serial: true, ..Exclusion::default() };
+    for (exclusion, isolated, waits) in [
+        (&group, false, true),
+        (&group, true, false),
+        (&heavy, true, true),
+        (&serial, false, true),
+        (&serial, true, false),
+    ] {
         let mut sharing = Sharing::new(2, isolated);
         take(&mut sharing, Input::Job(link(0), Demand::Ready(0)));
         take(&mut sharing, Input::Local(link(0), vec![(1, exclusion.clone())]));
@@ -154,8 +161,11 @@ fn a_network_namespace_frees_groups_from_the_local_run_but_not_heavy_tests() {
 
 fn any_run() -> impl Strategy<Value = Run> {
     let group = prop::sample::select(vec![None, Some("a".to_owned()), Some("b".to_owned())]);
-    let exclusion =
-        (prop::option::of(1..4_u16), group).prop_map(|(max_heavy, group)| Exclusion { max_heavy, group });
+    let exclusion = (prop::option::of(1..4_u16), group).prop_map(|(max_heavy, group)| Exclusion {
+        max_heavy,
+        group,
+        serial: false,
+    });
     (0..900_u64, 1..15_u64, 1..300_u64, prop::option::of(exclusion))
         .prop_map(|(begins, tests, length, exclusion)| Run { exclusion, ..run(begins, tests, length) })
 }

@@ -25,5 +25,6 @@ mod visible;
 
 pub(super) use confinement::Doing;
 pub use confinement::{ConfineError, Confinement, JobNetwork};
+pub use namespaces::isolate_network;
 pub use user::guest_user;
 pub use visible::is_installed;

@@ -52,6 +52,20 @@ pub(super) fn enter(network: JobNetwork) -> Result<(), ConfineError> {
     Ok(())
 }
 
+/// Moves this process into a new network namespace that has only a loopback interface. The process must have one thread.
+///
+/// # Errors
+/// The system does not allow it.
+pub fn isolate_network() -> Result<(), ConfineError> {
+    let enter = || unshare(CloneFlags::CLONE_NEWNET).map_err(io::Error::from);
+    // A user namespace only if it is needed: root could not change to other users in it.
+    if enter().is_err() {
+        enter_user().doing("create a user namespace")?;
+        enter().doing("create a network namespace")?;
+    }
+    loopback_up().doing("bring up the loopback interface")
+}
+
 /// Does what `ip link set lo up` does (rtnetlink(7)). The ioctl for it would need unsafe code.
 fn loopback_up() -> io::Result<()> {
     /// The index of `lo` in every network namespace.

@@ -7,7 +7,7 @@ use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::protocol::HostSetup;
 use crate::execution::executor::LeaseId;
-use crate::execution::process::{Ended, Launch, Launcher, Limits, StopSignal, Worker};
+use crate::execution::process::{Ended, Launch, Launcher, Limits, StopSignal, Wiring, Worker};
 
 /// The lease in the marker of the probe's processes. No well-behaved client uses this number.
 const PROBE: LeaseId = LeaseId(u64::MAX);
@@ -35,10 +35,20 @@ fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), Stri
     let mut argv = vec![launcher.root().join(program).into_os_string()];
     argv.extend(args.iter().map(Into::into));
     let env = Default::default();
-    let launch =
-        Launch { argv: &argv, env: &env, unset: &[], marker: &setup.run.value(PROBE), orphans: None };
-    let limits =
-        Limits { timeout: PROBE_TIME.saturating_sub(begun.elapsed()), grace: None, cap: PROBE_OUTPUT };
+    let launch = Launch {
+        argv: &argv,
+        env: &env,
+        unset: &[],
+        marker: &setup.run.value(PROBE),
+        orphans: None,
+        wiring: Wiring::Pipes,
+    };
+    let limits = Limits {
+        timeout: PROBE_TIME.saturating_sub(begun.elapsed()),
+        grace: None,
+        abort: false,
+        cap: PROBE_OUTPUT,
+    };
     let failed = |why: String| format!("the engine does not work here: {}", client.rewrite_text(why));
     let mut worker = Worker::new().map_err(|error| failed(error.to_string()))?;
     let never = StopSignal::new().map_err(|error| failed(error.to_string()))?;

@@ -51,6 +51,7 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         scratch: setup.scratch.into(),
         client: setup.client,
         permits: None,
+        isolates_serial: false,
         review: None,
         trials: Trials::new(setup.trials, move |reason| for_trials.send(&HostEvent::TrialFailed(reason))),
         viewer: setup.viewed.then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
@@ -102,7 +103,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 let RemoteLease { lease, case, keep_output } = *lease;
                 outbox.state().open.insert(lease, keep_output);
                 let test = LeasedTest::Case(Box::new(case));
-                batch.push(QueuedTest { lease: LeaseId(lease), test, urgent });
+                batch.push(QueuedTest { lease: LeaseId(lease), test, urgent, alone: false });
                 // Leases that came together wake the pool once.
                 if orders.buffer().is_empty() {
                     pool.run(std::mem::take(&mut batch));

@@ -17,14 +17,20 @@ use super::leased_test::LeasedTest;
 use super::origins::name_origins;
 use super::permits::Permits;
 use super::scratch_dir::ScratchDir;
+use super::serial_lock::SerialLock;
+use super::surroundings::Surroundings;
 use super::tree_file::TreeFiles;
 use crate::execution::executor::{Failed, Judged, LeaseId, LeaseResult};
-use crate::execution::process::{Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Worker};
+use crate::execution::process::{
+    Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Wiring, Worker,
+};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
 /// Number of bytes that are kept of each stream of a setup command or a trial.
 const SETUP_OUTPUT: usize = 64 << 10;
+/// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
+const WHOLE_OUTPUT: usize = 16 << 20;
 /// Maximum number of lines of each stream that are shown if it fails.
 const SETUP_LINES: usize = 20;
 
@@ -32,13 +38,15 @@ const SETUP_LINES: usize = 20;
 pub(super) struct WorkerState<'a> {
     pub(super) worker: &'a mut Worker,
     pub(super) scratch_dir: &'a mut ScratchDir,
+    /// Gets the lock of a serial test.
+    pub(super) serial_lock: &'a mut Option<SerialLock>,
 }
 
 /// Runs the lease's test on this thread and judges it. Calls `started` just before the process starts.
 pub(super) fn attempt(
     state: WorkerState<'_>,
     control: &Control,
-    lease: LeaseId,
+    (lease, alone): (LeaseId, bool),
     test: LeasedTest,
     stop_signal: &StopSignal,
     started: &mut dyn FnMut(&TestCase),
@@ -51,19 +59,25 @@ pub(super) fn attempt(
             Err(unrunnable) => return LeaseResult::Failed(Box::new(Failed::unrunnable(*unrunnable))),
         },
     };
-    let permit = setup.permits.as_ref().and_then(|permits| permits.claim(&case));
+    let needs_network = case.process.as_ref().is_some_and(|process| process.needs_network);
+    let isolated = case.serial && setup.isolates_serial && !alone && !needs_network;
+    let permit = setup.permits.as_ref().and_then(|permits| permits.claim(&case, isolated));
     while permit.as_ref().is_some_and(|permit| !permit.wait(Permits::LOOK)) {
         if stop_signal.is_raised() {
             return LeaseResult::Withdrawn;
         }
     }
-    run_case(state, control, lease, case, stop_signal, started)
+    if case.serial && !isolated {
+        let Some(lock) = SerialLock::take(stop_signal) else { return LeaseResult::Withdrawn };
+        *state.serial_lock = Some(lock);
+    }
+    run_case(state, control, (lease, isolated), case, stop_signal, started)
 }
 
 fn run_case(
-    WorkerState { worker, scratch_dir }: WorkerState<'_>,
+    WorkerState { worker, scratch_dir, .. }: WorkerState<'_>,
     control: &Control,
-    lease: LeaseId,
+    (lease, isolated): (LeaseId, bool),
     case: TestCase,
     stop_signal: &StopSignal,
     started: &mut dyn FnMut(&TestCase),
@@ -97,8 +111,10 @@ fn run_case(
         Err(reason) if case.judge.may_skip() => (None, Some(reason)),
         Err(reason) => return LeaseResult::Failed(Box::new(Failed::of(case, rewritten(reason)))),
     };
-    let compiled = match case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose() {
-        Ok(compiled) => compiled,
+    let compiled = case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
+    let surroundings = |it| Ok((it, Surroundings::new(&case, (lease, isolated), setup, scratch_dir, files)?));
+    let (compiled, surroundings) = match compiled.and_then(surroundings) {
+        Ok(both) => both,
         Err(error) => {
             let full = error.of_system().is_some_and(is_shortage);
             let reason = rewritten(format!("cannot assemble the test: {error}"));
@@ -108,13 +124,15 @@ fn run_case(
             };
         }
     };
-    let argv = case.argv(root, &setup.builtin, compiled.as_deref());
+    let argv = surroundings.command(case.argv(root, &setup.builtin, compiled.as_deref()), setup);
     let marker = setup.run.value(lease);
     let orphans = setup.orphans.as_ref().map(|orphans| (orphans, lease));
-    let launch = Launch { argv: &argv, env: &case.env, unset: &case.unset_env, marker: &marker, orphans };
-    let limits = Limits { timeout: case.timeout, grace: case.term_grace, cap: setup.output_cap };
+    let (env, wiring) = (&*surroundings.env, surroundings.wiring());
+    let launch = Launch { argv: &argv, env, unset: &case.unset_env, marker: &marker, orphans, wiring };
+    let limits = limits(&case, setup);
     started(&case);
     let ran = run(worker, setup, &case, expected.as_deref(), (launch, limits), stop_signal);
+    let ran = ran.and_then(|ran| surroundings.checked(ran));
     match (ran, unreadable) {
         (Ok(None), _) => LeaseResult::Withdrawn,
         (Ok(Some((_, judgement))), Some(reason)) if judgement.outcome != Outcome::Skip => {
@@ -139,6 +157,7 @@ fn run_case(
                 name_origins(&mut output, recipe, compiled, files, setup.client.as_ref());
             }
             let difference = difference(&case, &output, &judgement, expected.as_deref());
+            [&mut output.stdout, &mut output.stderr].into_iter().for_each(|it| it.cut_to(setup.output_cap));
             let run = JudgedRun { output, judgement, difference };
             LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
@@ -147,6 +166,12 @@ fn run_case(
         }
         (Err(error), _) => LeaseResult::Failed(Box::new(Failed::of(case, rewritten(error.to_string())))),
     }
+}
+
+fn limits(case: &TestCase, setup: &Setup) -> Limits {
+    let abort = case.process.as_ref().is_some_and(|process| process.abort_on_timeout);
+    let least = if case.judge.needs_whole_output() { WHOLE_OUTPUT } else { 0 };
+    Limits { timeout: case.timeout, grace: case.term_grace, abort, cap: setup.output_cap.max(least) }
 }
 
 /// Runs a setup command. Returns why its tests cannot run, if it fails; `None` if it was stopped.
@@ -159,9 +184,16 @@ fn prepare(
 ) -> Option<Result<(), String>> {
     let argv = command.argv(setup.launcher.root(), &setup.builtin);
     let marker = setup.run.value(lease);
-    let launch =
-        Launch { argv: &argv, env: &command.env, unset: &command.unset_env, marker: &marker, orphans: None };
-    let limits = Limits { timeout: command.timeout, grace: Some(SETUP_GRACE), cap: SETUP_OUTPUT };
+    let launch = Launch {
+        argv: &argv,
+        env: &command.env,
+        unset: &command.unset_env,
+        marker: &marker,
+        orphans: None,
+        wiring: Wiring::Pipes,
+    };
+    let limits =
+        Limits { timeout: command.timeout, grace: Some(SETUP_GRACE), abort: false, cap: SETUP_OUTPUT };
     let ended = worker.run(&setup.launcher, launch, limits, [&mut |_| {}, &mut |_| {}], stop_signal);
     if let Some(orphans) = &setup.orphans {
         // The test has the same lease, and would be blamed for them.
@@ -245,7 +277,7 @@ fn difference(
         return None;
     }
     // A process that a signal has ended did not print everything.
-    if output.crashed() {
+    if case.judge.crashed(output) {
         return None;
     }
     let file = case.expected_file.as_ref()?.relative();

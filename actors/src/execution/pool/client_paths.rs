@@ -120,6 +120,7 @@ pub(super) fn is_machines_fault(error: &ProcessError) -> bool {
                 || (source.kind() == io::ErrorKind::NotFound && program.exists())
         }
         ProcessError::Follow { source, .. } => is_shortage(source),
+        ProcessError::Prepare(_) => true,
         ProcessError::Empty | ProcessError::NotInPath(_) => false,
     }
 }

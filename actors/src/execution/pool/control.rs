@@ -50,6 +50,8 @@ pub struct Setup {
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// The permits from this machine's daemon, if tests need them.
     pub permits: Option<Arc<Permits>>,
+    /// Whether serial tests get network namespaces of their own.
+    pub isolates_serial: bool,
     /// Sees each result before it is sent.
     pub review: Option<Review>,
 }
@@ -245,6 +247,7 @@ mod tests {
             trials: Trials::default(),
             viewer: None,
             permits: None,
+            isolates_serial: false,
             review: None,
         };
         Control::new(NonZeroUsize::MIN, setup).unwrap()
@@ -252,7 +255,7 @@ mod tests {
 
     fn queued(lease: u64, urgent: bool) -> QueuedTest {
         let test = LeasedTest::Case(Box::new(TestCase::for_tests("a")));
-        QueuedTest { lease: LeaseId(lease), test, urgent }
+        QueuedTest { lease: LeaseId(lease), test, urgent, alone: false }
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::scratch_dir::{ScratchDir, ScratchError};
 use super::tree_file::TreeFiles;
 use crate::execution::executor::LeaseId;
 use crate::execution::marker::RunId;
-use crate::execution::process::{Launch, Launcher, ProcessError};
+use crate::execution::process::{Launch, Launcher, ProcessError, Wiring};
 use crate::execution::reaper::ReaperGuard;
 use crate::execution::scratch;
 
@@ -60,8 +60,8 @@ pub fn debug(
 ) -> Result<ExitStatus, DebuggingError> {
     let run = RunId::random();
     // Without it, only a debugger that leaves processes behind is a nuisance.
-    let guard = ReaperGuard::spawn(reaper, &run, None);
-    let scratch = scratch::of(&run);
+    let guard = ReaperGuard::spawn(reaper, &run, None, None);
+    let scratch = scratch::of(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     let recipe = case.recipe.take();
     let files = TreeFiles { root: launcher.root(), of_client: false };
@@ -71,7 +71,8 @@ pub fn debug(
     if let Some(setup) = &case.setup {
         let argv = setup.argv(launcher.root(), builtin);
         let (env, unset) = (&setup.env, &setup.unset_env);
-        let launch = Launch { argv: &argv, env, unset, marker: &marker, orphans: None };
+        let launch =
+            Launch { argv: &argv, env, unset, marker: &marker, orphans: None, wiring: Wiring::Pipes };
         let mut command = launcher.command(launch)?;
         let status = command.process_group(getpgrp().as_raw_nonzero().get()).status();
         let status = status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
@@ -80,8 +81,14 @@ pub fn debug(
         }
     }
     let argv = case.argv(launcher.root(), builtin, compiled.as_deref());
-    let launch =
-        Launch { argv: &argv, env: &case.env, unset: &case.unset_env, marker: &marker, orphans: None };
+    let launch = Launch {
+        argv: &argv,
+        env: &case.env,
+        unset: &case.unset_env,
+        marker: &marker,
+        orphans: None,
+        wiring: Wiring::Pipes,
+    };
     let mut command = launcher.command(launch)?;
     command.process_group(getpgrp().as_raw_nonzero().get());
     for signal in [SIGINT, SIGQUIT] {

@@ -14,6 +14,8 @@ pub struct QueuedTest {
     pub test: LeasedTest,
     /// True if it starts before those that are not urgent: other tests wait for its end.
     pub urgent: bool,
+    /// As [`Lease::alone`](crate::execution::executor::Lease::alone).
+    pub alone: bool,
 }
 
 /// The test of a lease.

@@ -62,6 +62,7 @@ impl Handler<Order> for LocalPool {
                     lease: lease.id,
                     test: LeasedTest::Id { id: lease.test, cases: Arc::clone(&self.cases) },
                     urgent: lease.urgent,
+                    alone: lease.alone,
                 };
                 self.threads.run(leases.into_iter().map(queued).collect());
             }

@@ -12,6 +12,8 @@
 //! | `tree_file` | reads the files that a case names |
 //! | `local` | the executor actor |
 //! | `permits` | lets HEAVY tests and groups wait for those of other runs |
+//! | `serial_lock` | lets serial tests wait for those of other runs |
+//! | `surroundings` | the variables, streams and limits that a test asks for |
 //! | `runner` | the actor on each thread |
 //! | `setups` | runs the commands that tests need before them |
 //! | `threads` | the threads of a pool |
@@ -28,7 +30,9 @@ mod origins;
 mod permits;
 mod runner;
 mod scratch_dir;
+mod serial_lock;
 mod setups;
+mod surroundings;
 mod threads;
 mod tree_file;
 mod trials;

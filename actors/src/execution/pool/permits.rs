@@ -48,9 +48,9 @@ impl Permits {
         Self { max_heavy: max_heavy.try_into().unwrap_or(u16::MAX), ..Self::default() }
     }
 
-    /// Claims the permit of a test; `None` if it needs none.
-    pub(crate) fn claim(self: &Arc<Self>, case: &TestCase) -> Option<Permit> {
-        let exclusion = Exclusion::of(case, self.max_heavy)?;
+    /// Claims the permit of a test; `None` if it needs none. `isolated`: it gets a network namespace.
+    pub(crate) fn claim(self: &Arc<Self>, case: &TestCase, isolated: bool) -> Option<Permit> {
+        let exclusion = Exclusion::of(case, self.max_heavy, isolated)?;
         let mut state = self.state();
         state.last += 1;
         let number = state.last;

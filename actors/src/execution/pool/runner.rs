@@ -44,9 +44,9 @@ impl Handler<RunNext> for ProcessRunner {
     type Result = ();
 
     fn handle(&mut self, _: RunNext, _: &mut Self::Context) {
-        let Some(QueuedTest { lease, test, .. }) = self.control.take() else { return };
+        let Some(QueuedTest { lease, test, alone, .. }) = self.control.take() else { return };
         let id = test.id(lease);
-        let mut ending = self.answer(lease, test);
+        let mut ending = self.answer(lease, test, alone);
         if let Some(review) = &self.control.setup.review {
             review(id, &mut ending);
         }
@@ -56,7 +56,7 @@ impl Handler<RunNext> for ProcessRunner {
 
 impl ProcessRunner {
     /// Returns an ending for the lease, even if its test panics.
-    fn answer(&mut self, lease: LeaseId, test: LeasedTest) -> LeaseResult {
+    fn answer(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
         let nameless = test.id(lease);
         let control = Arc::clone(&self.control);
         let Some(stop_signal) = self.worker_index.and_then(|worker_index| control.stop_signal(worker_index))
@@ -74,6 +74,7 @@ impl ProcessRunner {
         let worker_index = self.worker_index.unwrap_or_default();
         let mut scratch_dir =
             self.scratch_dir.take().unwrap_or_else(|| ScratchDir::new(&control.setup.scratch, worker_index));
+        let mut serial_lock = None;
         let ending = match worker {
             Ok(mut worker) => {
                 let mut known = None;
@@ -84,8 +85,12 @@ impl ProcessRunner {
                         stop_signal.output.starts(&name);
                         self.report(ExecutorEventKind::Started { lease, name, timeout });
                     };
-                    let state = WorkerState { worker: &mut worker, scratch_dir: &mut scratch_dir };
-                    let ending = attempt(state, &control, lease, test, stop_signal, &mut started);
+                    let state = WorkerState {
+                        worker: &mut worker,
+                        scratch_dir: &mut scratch_dir,
+                        serial_lock: &mut serial_lock,
+                    };
+                    let ending = attempt(state, &control, (lease, alone), test, stop_signal, &mut started);
                     (worker, scratch_dir, ending)
                 }));
                 match attempted {
@@ -115,6 +120,11 @@ impl ProcessRunner {
         };
         stop_signal.output.ends();
         control.end(lease, stop_signal);
+        // Only now are the processes that the test left behind gone, with their ports.
+        drop(serial_lock);
+        if let Some(scratch_dir) = &mut self.scratch_dir {
+            scratch_dir.clear();
+        }
         ending
     }
 

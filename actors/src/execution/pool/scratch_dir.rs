@@ -20,6 +20,9 @@ pub(super) enum ScratchError {
     /// A file of the tree is missing.
     #[error(transparent)]
     Recipe(#[from] RecipeError),
+    /// The input of a test cannot be read.
+    #[error("cannot read {}: {source}", .path.display())]
+    Read { path: PathBuf, source: io::Error },
     /// A file cannot be written.
     #[error("cannot write {}: {source}", .path.display())]
     Write { path: PathBuf, source: io::Error },
@@ -29,7 +32,7 @@ impl ScratchError {
     /// Returns the system's error if a file could not be written.
     pub(super) fn of_system(&self) -> Option<&io::Error> {
         match self {
-            Self::Recipe(_) => None,
+            Self::Recipe(_) | Self::Read { .. } => None,
             Self::Write { source, .. } => Some(source),
         }
     }
@@ -45,6 +48,9 @@ pub(super) struct ScratchDir {
     /// The file that the engine reads before `file`.
     harness: ReusedFile,
     links: Vec<PathBuf>,
+    slot: usize,
+    /// The directory that the running test was given.
+    given: Option<PathBuf>,
 }
 
 /// A file that is overwritten again and again, and its length in bytes.
@@ -57,7 +63,47 @@ impl ScratchDir {
     pub(super) fn new(scratch: &Path, worker_index: usize) -> Self {
         let dir = scratch.join(format!("compiled-{worker_index}"));
         let (file, harness) = (ReusedFile::default(), ReusedFile::default());
-        Self { scratch: scratch.to_owned(), dir, file, harness, links: Vec::new() }
+        Self {
+            scratch: scratch.to_owned(),
+            dir,
+            file,
+            harness,
+            links: Vec::new(),
+            slot: worker_index,
+            given: None,
+        }
+    }
+
+    /// Returns the number of the thread's job slot.
+    pub(super) fn slot(&self) -> usize {
+        self.slot
+    }
+
+    /// Returns a directory for a test's own files, until [`Self::clear`]. Its name is short: sockets are made in it.
+    pub(super) fn for_test(&mut self) -> Result<&Path, ScratchError> {
+        let path = self.scratch.join(self.slot.to_string());
+        match scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
+            Ok(()) => Ok(self.given.insert(path)),
+            Err(source) => Err(ScratchError::Write { path, source }),
+        }
+    }
+
+    /// Returns a path at which no other thread creates a file.
+    pub(super) fn for_output(&self) -> Result<PathBuf, ScratchError> {
+        let path = self.scratch.join(format!("output-{}", self.slot));
+        match scratch::make(&self.scratch) {
+            Ok(()) => Ok(path),
+            Err(source) => Err(ScratchError::Write { path, source }),
+        }
+    }
+
+    /// Removes what a test has left in the directory that it was given.
+    pub(super) fn clear(&mut self) {
+        if let Some(dir) =
+            self.given.take().filter(|dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_some()))
+        {
+            scratch::remove(&dir);
+        }
     }
 
     /// Puts the file of a recipe together, and the file that is read before it, replacing the previous ones. The path

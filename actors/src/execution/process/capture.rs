@@ -1,6 +1,8 @@
 //! One captured stream: the part that is kept, and the reader that is given all of a longer one.
 
-use std::io::PipeReader;
+use std::fs::File;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::FileExt;
 
 use flotilla_messages::Captured;
 use rustix::io::{Errno, ioctl_fionbio, read};
@@ -72,21 +74,30 @@ impl KeptOutput {
     }
 }
 
-/// A pipe that is read without ever blocking.
+/// What a stream is read from.
+pub(super) enum OutputSource {
+    /// A pipe, or our side of a terminal. Poll says when to read it.
+    Pipe(OwnedFd),
+    /// A file that the process writes. It is read from time to time.
+    File(File),
+    /// Nothing, or nothing more.
+    Ended,
+}
+
+/// An output that is read without ever blocking.
 pub(super) struct Stream<'a> {
-    pipe: PipeReader,
+    source: OutputSource,
     kept: KeptOutput,
     long: LongReader<'a>,
     /// Where others can look at the output, and the name of this stream there.
     live: Option<(&'a LiveOutput, PrintedTo)>,
     non_blocking: bool,
-    ended: bool,
 }
 
 impl<'a> Stream<'a> {
     /// Creates a stream that keeps at most `cap` bytes.
-    pub(super) fn new(pipe: PipeReader, cap: usize, long: LongReader<'a>) -> Self {
-        Self { pipe, kept: KeptOutput::new(cap), long, live: None, non_blocking: false, ended: false }
+    pub(super) fn new(source: OutputSource, cap: usize, long: LongReader<'a>) -> Self {
+        Self { source, kept: KeptOutput::new(cap), long, live: None, non_blocking: false }
     }
 
     /// Lets others look at the output.
@@ -95,40 +106,80 @@ impl<'a> Stream<'a> {
     }
 
     /// Returns the pipe, until its end has been reached.
-    pub(super) fn pipe(&self) -> Option<&PipeReader> {
-        (!self.ended).then_some(&self.pipe)
+    pub(super) fn pipe(&self) -> Option<BorrowedFd<'_>> {
+        match &self.source {
+            OutputSource::Pipe(pipe) => Some(pipe.as_fd()),
+            OutputSource::File(_) | OutputSource::Ended => None,
+        }
+    }
+
+    /// Whether it must be read by [`Self::read_file`].
+    pub(super) fn is_file(&self) -> bool {
+        matches!(self.source, OutputSource::File(_))
     }
 
     /// Reads once. Must be called only when poll reports the pipe as readable. Most processes print nothing, so that
     /// their pipes are never made non-blocking.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> PipeRead {
+        let OutputSource::Pipe(pipe) = &self.source else { return PipeRead::End };
         // This affects only our end: the process has its own open file description.
-        if !self.non_blocking && ioctl_fionbio(&self.pipe, true).is_ok() {
+        if !self.non_blocking && ioctl_fionbio(pipe, true).is_ok() {
             self.non_blocking = true;
         }
-        match read(&self.pipe, &mut *buffer) {
-            Ok(0) => self.end(),
-            Ok(count) => {
-                if let Some((output, to)) = self.live {
-                    output.add(to, &buffer[..count]);
-                }
-                self.kept.add(&buffer[..count], self.long);
-                PipeRead::Some
-            }
+        match read(pipe, &mut *buffer) {
             Err(Errno::INTR) => PipeRead::Some,
             Err(Errno::AGAIN) => PipeRead::Nothing,
-            Err(_) => self.end(),
+            Ok(0) | Err(_) => {
+                self.source = OutputSource::Ended;
+                PipeRead::End
+            }
+            Ok(count) => {
+                self.add(&buffer[..count]);
+                PipeRead::Some
+            }
         }
     }
 
-    fn end(&mut self) -> PipeRead {
-        self.ended = true;
-        PipeRead::End
+    /// Reads what a file has gained, but at most `MOST_AT_ONCE`: a test can make it huge without writing anything. Does
+    /// nothing for a pipe.
+    pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
+        const MOST_AT_ONCE: u64 = 1 << 30;
+        let before = self.kept.total;
+        while let OutputSource::File(file) = &self.source
+            && self.kept.total - before < MOST_AT_ONCE
+            && let Ok(count @ 1..) = file.read_at(buffer, self.kept.total)
+        {
+            self.add(&buffer[..count]);
+            if count < buffer.len() {
+                break;
+            }
+        }
+        if let OutputSource::File(file) = &self.source
+            && self.kept.total > before.max(buffer.len() as u64)
+        {
+            free_space(file, self.kept.total);
+        }
     }
 
-    /// Closes the pipe and returns what was captured.
+    fn add(&mut self, bytes: &[u8]) {
+        if let Some((output, to)) = self.live {
+            output.add(to, bytes);
+        }
+        self.kept.add(bytes, self.long);
+    }
+
+    /// Closes the source and returns what was captured.
     pub(super) fn finish(self) -> Captured {
         self.kept.finish()
+    }
+}
+
+/// Frees the first bytes of a file where that is possible, so that a test that never stops printing does not fill the disk.
+fn free_space(file: &File, bytes: u64) {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let _ = fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, bytes);
     }
 }
 
@@ -146,7 +197,7 @@ mod tests {
         writer.write_all(b"abcdefgh").unwrap();
         let mut long = Vec::new();
         let mut read = |bytes: &[u8]| long.extend_from_slice(bytes);
-        let mut stream = Stream::new(reader, 5, &mut read);
+        let mut stream = Stream::new(OutputSource::Pipe(reader.into()), 5, &mut read);
         let mut buffer = [0; 3];
         assert_eq!(
             [(); 4].map(|()| stream.read(&mut buffer)),

@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use rustix::io::Errno;
 
@@ -34,6 +35,20 @@ pub struct Launch<'a> {
     /// How to find the processes that the command leaves behind, and the lease in its marker. Without it,
     /// [`Output::left_behind`](flotilla_messages::Output::left_behind) stays empty.
     pub orphans: Option<(&'a Orphans, LeaseId)>,
+    /// What its standard streams are connected to.
+    pub wiring: Wiring<'a>,
+}
+
+/// What the standard streams of a command are connected to.
+#[derive(Clone, Copy, Debug)]
+pub enum Wiring<'a> {
+    /// No input, and two pipes.
+    Pipes,
+    /// No input, and two files without names. They are created at this path, which nothing else may use.
+    Files(&'a Path),
+    /// A pseudo-terminal with this input. The command gets no process group: it must
+    /// [start a session](crate::execution::preparation::PrepareStep::Terminal) itself.
+    Terminal(&'a [u8]),
 }
 
 /// Why a command has no result.
@@ -55,6 +70,9 @@ pub enum ProcessError {
         /// The probable reason; empty, or begins with a space.
         hint: &'static str,
     },
+    /// The [preparation](crate::execution::preparation) of the process failed; the reason.
+    #[error("{0}")]
+    Prepare(String),
     /// The process was started but could not be followed to its end. It has been killed.
     #[error("cannot watch process {}: {source}", program.display())]
     Follow {
@@ -73,6 +91,7 @@ pub struct Launcher {
     path: Option<OsString>,
     /// Whether `root` is the working directory of this process.
     entered: bool,
+    umask: OnceLock<Option<u32>>,
 }
 
 impl Launcher {
@@ -82,7 +101,7 @@ impl Launcher {
         // A runner that is itself a test has a marker, which must not be passed on.
         env.retain(|(name, _)| name != marker::VARIABLE);
         let path = env.iter().find(|(name, _)| name == "PATH").map(|(_, value)| value.clone());
-        Self { root, env, path, entered: false }
+        Self { root, env, path, entered: false, umask: OnceLock::new() }
     }
 
     /// Makes the root the working directory of this process, which must not change it again. Commands then start faster,
@@ -98,13 +117,24 @@ impl Launcher {
     /// Returns the first word of a command if it can be started [in place](super::spawn::in_place). A `Command` hides
     /// a NUL in its words until std starts it.
     pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
-        let in_place = self.entered && !launch.argv.iter().any(|word| word.as_encoded_bytes().contains(&0));
+        let in_place = self.entered
+            && !matches!(launch.wiring, Wiring::Terminal(_))
+            && !launch.argv.iter().any(|word| word.as_encoded_bytes().contains(&0));
         launch.argv.first().filter(|_| in_place).map(OsString::as_os_str)
     }
 
     /// Returns the directory that commands run in.
     pub fn root(&self) -> &Path {
         &self.root
+    }
+
+    /// Returns the umask that commands inherit, if the system shows it: umask(2) would change it for all threads.
+    pub fn umask(&self) -> Option<u32> {
+        *self.umask.get_or_init(|| {
+            let status = std::fs::read_to_string("/proc/self/status").ok()?;
+            let mask = status.lines().find_map(|line| line.strip_prefix("Umask:"))?;
+            u32::from_str_radix(mask.trim(), 8).ok()
+        })
     }
 
     /// Returns the environment of commands.
@@ -119,7 +149,10 @@ impl Launcher {
     pub fn command(&self, launch: Launch<'_>) -> Result<Command, ProcessError> {
         let (word, args) = launch.argv.split_first().ok_or(ProcessError::Empty)?;
         let mut command = Command::new(self.program(word)?);
-        command.arg0(word).args(args).current_dir(&self.root).process_group(0).env_clear();
+        command.arg0(word).args(args).current_dir(&self.root).env_clear();
+        if !matches!(launch.wiring, Wiring::Terminal(_)) {
+            command.process_group(0);
+        }
         for (name, value) in &self.env {
             if launch.unset.is_empty() || !launch.unset.iter().any(|unset| name == unset.as_str()) {
                 command.env(name, value);
@@ -173,8 +206,14 @@ mod tests {
     #[test]
     fn the_environment_is_the_runs_less_the_unset_plus_the_tests_and_the_marker() {
         let env = BTreeMap::from([("B".to_owned(), "2".to_owned())]);
-        let launch =
-            Launch { argv: &["sh".into()], env: &env, unset: &["A".into()], marker: "m", orphans: None };
+        let launch = Launch {
+            argv: &["sh".into()],
+            env: &env,
+            unset: &["A".into()],
+            marker: "m",
+            orphans: None,
+            wiring: Wiring::Pipes,
+        };
         let command = launcher().command(launch).unwrap();
         let expected = [("B", "2"), ("FLOTILLA_RUN", "m"), ("PATH", "/nowhere:/bin")];
         assert_eq!(words(&command), expected.map(|(name, value)| (name.into(), value.into())));

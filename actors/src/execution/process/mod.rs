@@ -2,7 +2,8 @@
 //!
 //! - It is started by `posix_spawn`, since a fork costs several times as much once the parent is large. std uses it as
 //!   long as there is no `pre_exec` and the program's path is absolute.
-//! - It leads its own process group. Standard input is null, both outputs are pipes.
+//! - It leads its own process group. Standard input is null and both outputs are pipes, unless its [`Wiring`] says
+//!   otherwise.
 //! - The verdict comes from the leader's exit, never from the end of its output: a grandchild may hold the pipes. When
 //!   the leader has ended, its group is killed, what the pipes contain is read, and they are closed in any case.
 //! - Groups are signalled only before their leader is reaped: until then its number cannot be given to another process.
@@ -11,6 +12,7 @@
 //! |---|---|
 //! | `worker` | the loop: poll, capture, deadline, stop |
 //! | `launch` | the command: program look-up, environment, errors |
+//! | `streams` | pipes, files or a terminal for its standard streams |
 //! | `spawn` | the cheaper start of a process in a job host |
 //! | `capture` | one stream: what is kept of it, and who reads a longer one |
 //! | `live_output` | what a process prints, while it runs |
@@ -32,13 +34,14 @@ mod memory;
 mod portable;
 mod spawn;
 mod stop_signal;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod worker;
 
 pub use capture::LongReader;
 pub use clock::PausedProcess;
-pub use launch::{Launch, Launcher, ProcessError, keep_descriptors};
+pub use launch::{Launch, Launcher, ProcessError, Wiring, keep_descriptors};
 #[cfg(target_os = "linux")]
 pub use linux::{is_ignored, keep_child_status};
 pub use live_output::{LiveOutput, OutputViewer, PrintedTo};

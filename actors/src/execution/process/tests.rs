@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::portable::WaitThread;
 use super::worker::patiently;
-use super::{Ended, Launch, Launcher, Limits, ProcessError, StopSignal, StopStage, Worker};
+use super::{Ended, Launch, Launcher, Limits, ProcessError, StopSignal, StopStage, Wiring, Worker};
 use crate::execution::executor::LeaseId;
 
 const LONG: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ fn run_words(
     let env = BTreeMap::from([("GREETING".to_owned(), "hello".to_owned())]);
     worker.run(
         &launcher(),
-        Launch { argv: &argv, env: &env, unset: &[], marker: "run.1", orphans: None },
+        Launch { argv: &argv, env: &env, unset: &[], marker: "run.1", orphans: None, wiring: Wiring::Pipes },
         limits,
         [&mut |_| {}, &mut |_| {}],
         stop_signal,
@@ -53,8 +53,9 @@ fn run_script(worker: &mut Worker, script: &str, limits: Limits) -> Ended {
 }
 
 fn whole(script: &str) -> [Ended; 2] {
-    workers()
-        .map(|mut worker| run_script(&mut worker, script, Limits { timeout: LONG, grace: None, cap: CAP }))
+    workers().map(|mut worker| {
+        run_script(&mut worker, script, Limits { timeout: LONG, grace: None, abort: false, cap: CAP })
+    })
 }
 
 /// Checks that the process whose number the script printed is gone, or soon will be.
@@ -121,13 +122,17 @@ fn a_grandchild_that_left_the_session_delays_nothing() {
 #[test]
 fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
     for mut worker in workers() {
-        let limits = Limits { timeout: Duration::from_millis(300), grace: None, cap: CAP };
+        let limits = Limits { timeout: Duration::from_millis(300), grace: None, abort: false, cap: CAP };
         let ended = run_script(&mut worker, "sleep 60 & echo $!; trap '' TERM; wait; sleep 60", limits);
         assert!(ended.output.timed_out && !ended.stopped);
         assert_eq!(ended.output.exit, Exit::Signal(9));
         assert!(ended.output.duration >= limits.timeout);
         assert_ends(&ended.output.stdout.bytes);
-        let next = run_script(&mut worker, "echo next", Limits { timeout: LONG, grace: None, cap: CAP });
+        let next = run_script(
+            &mut worker,
+            "echo next",
+            Limits { timeout: LONG, grace: None, abort: false, cap: CAP },
+        );
         assert_eq!(next.output.stdout.bytes, b"next\n");
     }
 }
@@ -136,7 +141,7 @@ const GRACE: Duration = Duration::from_millis(100);
 
 /// Runs the script up to a deadline of 0.3 s, with SIGTERM first.
 fn late(worker: &mut Worker, grace: Duration, script: &str) -> Ended {
-    let limits = Limits { timeout: Duration::from_millis(300), grace: Some(grace), cap: CAP };
+    let limits = Limits { timeout: Duration::from_millis(300), grace: Some(grace), abort: false, cap: CAP };
     let ended = run_script(worker, script, limits);
     assert!(ended.output.timed_out && !ended.stopped, "{ended:?}");
     assert!(ended.output.duration >= limits.timeout);
@@ -155,7 +160,11 @@ fn with_a_grace_the_deadline_is_sigterm_and_what_is_printed_then_is_kept() {
         assert_eq!(ended.output.exit, Exit::Code(5));
         let ended = late(&mut worker, LONG, "exec sleep 60");
         assert_eq!(ended.output.exit, Exit::Signal(15));
-        let next = run_script(&mut worker, "echo next", Limits { timeout: LONG, grace: None, cap: CAP });
+        let next = run_script(
+            &mut worker,
+            "echo next",
+            Limits { timeout: LONG, grace: None, abort: false, cap: CAP },
+        );
         assert_eq!(next.output.stdout.bytes, b"next\n");
     }
 }
@@ -213,7 +222,8 @@ fn a_flood_of_output_makes_the_grace_no_longer() {
 fn a_run_that_is_killed_does_not_wait_for_the_grace() {
     for worker in workers() {
         // The run is killed as soon as the test has received SIGTERM, long before the grace period is over.
-        let limits = Limits { timeout: Duration::from_millis(300), grace: Some(LONG), cap: CAP };
+        let limits =
+            Limits { timeout: Duration::from_millis(300), grace: Some(LONG), abort: false, cap: CAP };
         let script = "trap ': > $0' TERM; while :; do sleep 0.01; done";
         let (ended, _dir) = while_running_for(limits, worker, script, |stop_signal| {
             stop_signal.stop(StopStage::Terminate);
@@ -228,7 +238,7 @@ fn a_run_that_is_killed_does_not_wait_for_the_grace() {
 #[test]
 fn a_deadline_holds_against_a_flood_of_output() {
     for mut worker in workers() {
-        let limits = Limits { timeout: Duration::from_millis(200), grace: None, cap: 10 };
+        let limits = Limits { timeout: Duration::from_millis(200), grace: None, abort: false, cap: 10 };
         let ended = run_script(&mut worker, "exec cat /dev/zero", limits);
         assert!(ended.output.timed_out);
         assert_eq!(ended.output.stdout.bytes, [0; 10]);
@@ -240,7 +250,8 @@ fn a_deadline_holds_against_a_flood_of_output() {
 fn the_cap_cuts_each_stream_and_counts_it_whole() {
     for mut worker in workers() {
         let script = "head -c 5000000 /dev/zero; echo done >&2";
-        let ended = run_script(&mut worker, script, Limits { timeout: LONG, grace: None, cap: 1000 });
+        let ended =
+            run_script(&mut worker, script, Limits { timeout: LONG, grace: None, abort: false, cap: 1000 });
         assert_eq!(ended.output.exit, Exit::Code(0));
         assert_eq!((ended.output.stdout.bytes.len(), ended.output.stdout.total), (1000, 5_000_000));
         assert_eq!(ended.output.stderr.bytes, b"done\n");
@@ -255,7 +266,9 @@ fn the_memory_of_a_process_is_measured_while_it_runs() {
         // The process has grown by the time it prints, and lives until it has been measured once more.
         let script =
             "exec perl -e '$x = \"x\" x (64 << 20); $| = 1; print 1; select(undef, undef, undef, 0.3)'";
-        let output = run_script(&mut worker, script, Limits { timeout: LONG, grace: None, cap: CAP }).output;
+        let output =
+            run_script(&mut worker, script, Limits { timeout: LONG, grace: None, abort: false, cap: CAP })
+                .output;
         let memory = output.memory;
         assert!(memory.max_rss >= 64 << 20 && memory.max_rss < 1 << 30, "{memory:?}");
         assert!(memory.max_vms >= memory.max_rss, "{memory:?}");
@@ -268,7 +281,7 @@ fn the_memory_of_a_process_is_measured_while_it_runs() {
 fn a_process_is_looked_at_before_its_deadline_kills_it() {
     for worker in workers() {
         let mut worker = worker.measuring(true);
-        let limits = Limits { timeout: Duration::from_millis(1), grace: None, cap: CAP };
+        let limits = Limits { timeout: Duration::from_millis(1), grace: None, abort: false, cap: CAP };
         let output = run_script(&mut worker, "exec sleep 60", limits).output;
         assert!(output.timed_out && output.memory.max_rss > 0, "{output:?}");
     }
@@ -285,7 +298,7 @@ fn a_process_that_closes_its_outputs_is_waited_for() {
 fn a_leader_that_leaves_its_group_is_killed_all_the_same() {
     let script = "exec perl -e 'setpgrp(0, getppid()); sleep 60'";
     for mut worker in workers() {
-        let limits = Limits { timeout: Duration::from_millis(200), grace: None, cap: CAP };
+        let limits = Limits { timeout: Duration::from_millis(200), grace: None, abort: false, cap: CAP };
         let ended = run_script(&mut worker, script, limits);
         assert!(ended.output.timed_out);
     }
@@ -297,7 +310,7 @@ fn while_running(
     script: &'static str,
     then: impl FnOnce(&StopSignal),
 ) -> (Ended, tempfile::TempDir) {
-    while_running_for(Limits { timeout: LONG, grace: None, cap: CAP }, worker, script, then)
+    while_running_for(Limits { timeout: LONG, grace: None, abort: false, cap: CAP }, worker, script, then)
 }
 
 fn while_running_for(
@@ -380,7 +393,7 @@ fn a_program_that_does_not_start_has_a_reason() {
     let missing = dir.path().join("missing");
     let error = |path: &Path| {
         let [mut worker, _] = workers();
-        let limits = Limits { timeout: LONG, grace: None, cap: CAP };
+        let limits = Limits { timeout: LONG, grace: None, abort: false, cap: CAP };
         let words = [path.to_str().unwrap()];
         let error = run_words(&mut worker, &words, limits, &StopSignal::new().unwrap()).unwrap_err();
         // The worker is still usable.
@@ -412,12 +425,12 @@ fn a_shortage_that_passes_is_waited_out_and_other_errors_are_not() {
 fn no_descriptor_is_lost_over_many_runs() {
     let count = || fs::read_dir("/proc/self/fd").unwrap().count();
     let [mut worker, _other] = workers();
-    run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, cap: CAP });
+    run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, abort: false, cap: CAP });
     // Other tests of this process start and end meanwhile, so the lowest of several counts is used.
     let least = |worker: &mut Worker| {
         (0..20)
             .map(|_| {
-                run_script(worker, "echo x", Limits { timeout: LONG, grace: None, cap: CAP });
+                run_script(worker, "echo x", Limits { timeout: LONG, grace: None, abort: false, cap: CAP });
                 count()
             })
             .min()
@@ -425,7 +438,7 @@ fn no_descriptor_is_lost_over_many_runs() {
     };
     let before = least(&mut worker);
     for _ in 0..200 {
-        run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, cap: CAP });
+        run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, abort: false, cap: CAP });
     }
     assert!(least(&mut worker) < before + 200, "descriptors pile up");
 }

@@ -1,12 +1,11 @@
 //! The loop that supervises one process.
 
-use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, PipeReader, PipeWriter};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::io;
+use std::os::fd::BorrowedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{Captured, Exit, LeftBehind, Memory, Output};
@@ -14,15 +13,16 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 
-use super::capture::{LongReader, PipeRead, Stream};
+use super::capture::{LongReader, OutputSource, PipeRead, Stream};
 use super::clock::{self, ProcessClock, Suspension};
 use super::end_watch::EndWatch;
-use super::launch::{Launch, Launcher, ProcessError};
+use super::launch::{Launch, Launcher, ProcessError, Wiring};
 use super::live_output::PrintedTo;
 use super::memory::Meter;
 use super::portable::WaitThread;
 use super::spawn;
 use super::stop_signal::{StopSignal, StopStage};
+use super::streams::Starter;
 
 /// The time from SIGTERM to SIGKILL when a process is stopped.
 const GRACE: Duration = Duration::from_secs(1);
@@ -30,6 +30,8 @@ const GRACE: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long the pipes are read after the leader's end. Only a grandchild that keeps writing makes it take this long.
 const DRAIN: Duration = Duration::from_millis(200);
+/// The maximum time between two readings of output that goes to files.
+const READ_FILES: Duration = Duration::from_millis(100);
 /// How long a spawn is retried while the system is short of processes, memory or descriptors.
 const SHORTAGE: Duration = Duration::from_secs(10);
 /// The default capacity of a pipe in bytes: one read empties it.
@@ -44,6 +46,8 @@ pub struct Limits {
     pub timeout: Duration,
     /// The time that its group has from SIGTERM to SIGKILL after the timeout; `None` to send SIGKILL at once.
     pub grace: Option<Duration>,
+    /// Whether the grace period begins with SIGABRT instead of SIGTERM.
+    pub abort: bool,
     /// The number of bytes to keep of each stream: of a longer one, its first and its last half of that.
     pub cap: usize,
 }
@@ -122,7 +126,7 @@ impl Worker {
         self.lingering.retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
         let command = launcher.command(launch)?;
         let program = Path::new(command.get_program()).to_owned();
-        let mut command = Starter { command, in_place: launcher.name_in_place(launch), write_ends: None };
+        let mut command = Starter::new(command, launch.wiring, launcher.name_in_place(launch));
         let unusable = |source| ProcessError::Follow { program: program.clone(), source };
         let mut watch = match self.watch.take() {
             Some(watch) => watch,
@@ -145,7 +149,10 @@ impl Worker {
                 self.lingering.push(child);
                 Ok(ended)
             }
-            Err(RunFault::Spawn(source)) => {
+            Err(RunFault::Connect(source)) if !matches!(launch.wiring, Wiring::Pipes) => {
+                Err(ProcessError::Prepare(format!("cannot open a file or terminal for its output: {source}")))
+            }
+            Err(RunFault::Connect(source) | RunFault::Spawn(source)) => {
                 self.watch = Some(watch);
                 Err(launcher.explain(&program, source))
             }
@@ -175,6 +182,7 @@ impl Worker {
             Stream::new(out, limits.cap, long_out).live(&stop_signal.output, PrintedTo::Stdout),
             Stream::new(err, limits.cap, long_err).live(&stop_signal.output, PrintedTo::Stderr),
         ];
+        let files = streams[0].is_file().then_some(READ_FILES);
         let mut phase = Phase::Running { deadline: begun.checked_add(limits.timeout) };
         let (mut timed_out, mut stopped, mut ended) = (false, false, false);
         while !ended {
@@ -183,7 +191,7 @@ impl Worker {
             let now = clock.now();
             let end = watch.descriptor().map_err(RunFault::Follow)?;
             let look = matches!(phase, Phase::Running { .. }).then(|| suspension.rest(now));
-            let rest = [phase.rest(now), meter.rest(now), look].into_iter().flatten().min();
+            let rest = [phase.rest(now), meter.rest(now), look, files].into_iter().flatten().min();
             let ready =
                 wait(end, stop_signal, &streams, rest).map_err(|errno| RunFault::Follow(errno.into()))?;
             ended = ready.ended;
@@ -197,7 +205,7 @@ impl Worker {
                     leader.signal(Signal::KILL);
                     phase = Phase::Killed { until: now + PATIENCE };
                 }
-                if let Some((signal, next)) = phase.overdue(now, limits.grace) {
+                if let Some((signal, next)) = phase.overdue(now, limits) {
                     if matches!(phase, Phase::Running { .. }) {
                         timed_out = true;
                         meter.read(now, &mut self.buffer);
@@ -251,14 +259,14 @@ impl Worker {
         })
     }
 
-    /// Starts the process with pipes for its output; `None` if the run was stopped before that was possible.
+    /// Starts the process with its streams connected; `None` if the run was stopped before that was possible.
     fn start(
         &self,
         command: &mut Starter<'_>,
         stop_signal: &StopSignal,
     ) -> Result<Option<Spawned>, RunFault> {
-        let pipes = patiently(stop_signal, || command.open_pipes(&self.null));
-        let Some([out, err]) = pipes.map_err(RunFault::Spawn)? else { return Ok(None) };
+        let pipes = patiently(stop_signal, || command.connect(&self.null));
+        let Some([out, err]) = pipes.map_err(RunFault::Connect)? else { return Ok(None) };
         let spawned = patiently(stop_signal, || {
             let started = SystemTime::now();
             stop_signal
@@ -271,48 +279,11 @@ impl Worker {
     }
 }
 
-/// A command, with our copies of the write ends of its pipes. While these are open the pipes never end, so a silent
-/// process that ends soon causes only one wake-up, by its exit.
-struct Starter<'a> {
-    command: Command,
-    /// The command's first word, if it is started by [`spawn::in_place`].
-    in_place: Option<&'a OsStr>,
-    /// Only then; otherwise the command has them.
-    write_ends: Option<[PipeWriter; 2]>,
-}
-
-impl Starter<'_> {
-    /// Creates the pipes for standard output and standard error.
-    fn open_pipes(&mut self, null: &File) -> io::Result<[PipeReader; 2]> {
-        let ((out, out_end), (err, err_end)) = (io::pipe()?, io::pipe()?);
-        if self.in_place.is_some() {
-            self.write_ends = Some([out_end, err_end]);
-        } else {
-            self.command.stdin(null.try_clone()?).stdout(out_end).stderr(err_end);
-        }
-        Ok([out, err])
-    }
-
-    fn spawn(&mut self, null: &File) -> io::Result<Pid> {
-        match self.in_place.zip(self.write_ends.as_ref()) {
-            Some((name, [out, err])) => {
-                spawn::in_place(&self.command, name, [null.as_fd(), out.as_fd(), err.as_fd()])
-            }
-            None => self.command.spawn().map(|child| Pid::from_child(&child)),
-        }
-    }
-
-    fn close_write_ends(&mut self) {
-        self.write_ends = None;
-        self.command.stdout(Stdio::null()).stderr(Stdio::null());
-    }
-}
-
 /// A process that was just started.
 struct Spawned {
     child: Pid,
-    out: PipeReader,
-    err: PipeReader,
+    out: OutputSource,
+    err: OutputSource,
     /// The time just before its start, by the worker's clock ...
     begun: Instant,
     /// ... and by the machine's.
@@ -330,6 +301,7 @@ enum Supervised {
 
 /// The step that failed.
 enum RunFault {
+    Connect(io::Error),
     Spawn(io::Error),
     Follow(io::Error),
 }
@@ -344,12 +316,13 @@ enum Phase {
 
 impl Phase {
     /// Returns the signal to the group and the next phase, once this phase's time has passed.
-    fn overdue(self, now: Instant, grace: Option<Duration>) -> Option<(Signal, Self)> {
+    fn overdue(self, now: Instant, Limits { grace, abort, .. }: Limits) -> Option<(Signal, Self)> {
         let killed = (Signal::KILL, Self::Killed { until: now + PATIENCE });
         match self {
             Self::Running { deadline: Some(deadline) } if now >= deadline => {
                 let until = grace.and_then(|grace| now.checked_add(grace));
-                Some(until.map_or(killed, |until| (Signal::TERM, Self::Terminating { until })))
+                let signal = if abort { Signal::ABORT } else { Signal::TERM };
+                Some(until.map_or(killed, |until| (signal, Self::Terminating { until })))
             }
             Self::Terminating { until } if now >= until => Some(killed),
             _ => None,
@@ -478,7 +451,7 @@ fn wait(
 ) -> Result<Ready, Errno> {
     let awaited = |descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN);
     // In place of a stream that has ended, the end of the process is polled twice.
-    let [out, err] = [&streams[0], &streams[1]].map(|stream| stream.pipe().map(AsFd::as_fd));
+    let [out, err] = [&streams[0], &streams[1]].map(Stream::pipe);
     let mut list = [
         awaited(end),
         awaited(stop_signal.descriptor()),
@@ -524,10 +497,13 @@ fn read_until(
     stopped
 }
 
-/// Reads once from each stream that is ready.
+/// Reads once from each pipe that is ready, and what files have gained.
 fn read_ready(streams: &mut [Stream<'_>; 2], ready: [bool; 2], buffer: &mut [u8]) {
-    for (stream, _) in streams.iter_mut().zip(ready).filter(|(_, ready)| *ready) {
-        stream.read(buffer);
+    for (stream, ready) in streams.iter_mut().zip(ready) {
+        if ready {
+            stream.read(buffer);
+        }
+        stream.read_file(buffer);
     }
 }
 
@@ -536,6 +512,7 @@ fn drain(end: BorrowedFd<'_>, stop_signal: &StopSignal, streams: &mut [Stream<'_
     let until = Instant::now() + DRAIN;
     let Ok(ready) = wait(end, stop_signal, streams, Some(Duration::ZERO)) else { return };
     for (stream, readable) in streams.iter_mut().zip(ready.streams) {
+        stream.read_file(buffer);
         let mut more = readable;
         while more {
             more = stream.read(buffer) == PipeRead::Some && Instant::now() < until;

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::Read;
+use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -44,13 +45,15 @@ pub struct ReaperGuard {
 
 impl ReaperGuard {
     /// Starts the reaper of a run. The words of `command`, followed by the run's id, must start a process that calls
-    /// [`super::main()`]. `terminal` is the one whose modes the run will change, if it will.
+    /// [`super::main()`]. `temp_dir` is where the run has its temporary directory, if not in that of the system.
+    /// `terminal` is the one whose modes the run will change, if it will.
     ///
     /// # Errors
     /// [`ReaperError`] if the reaper cannot be started.
     pub fn spawn(
         command: &[OsString],
         run: &RunId,
+        temp_dir: Option<&Path>,
         terminal: Option<TerminalModes>,
     ) -> Result<Self, ReaperError> {
         if !cfg!(target_os = "linux") {
@@ -63,6 +66,7 @@ impl ReaperGuard {
             .arg(run.to_string())
             // A runner that is itself a test has a marker. Its reaper must not be killed together with it.
             .env_remove(marker::VARIABLE)
+            .envs(temp_dir.map(|dir| ("TMPDIR", dir)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             // The reaper prints nothing: this is how it keeps the terminal.

@@ -44,7 +44,7 @@ pub fn main(run: &str) -> ExitCode {
         change.undo(io::stderr());
     }
     let ended = end_all(&run);
-    scratch::remove(&scratch::of(&run));
+    scratch::remove(&scratch::of(&run, None));
     if ended { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

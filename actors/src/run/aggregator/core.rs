@@ -131,6 +131,7 @@ impl Core {
         self.last_verdict = now.instant;
         if report.as_expected
             && !report.flaky()
+            && !report.case.as_ref().is_some_and(|case| case.excuses(report.outcome))
             && !self.policy.keep_passing_output
             && let Some(output) = &mut report.output
         {

@@ -229,7 +229,8 @@ impl Peers {
                 return self.handle(Input::Unusable(why), context);
             }
         };
-        let hello = Hello::of_this_build(0);
+        let mut hello = Hello::of_this_build(0);
+        hello.versions.oldest = hello.versions.oldest.max(self.options.oldest_version);
         let job = Rc::new(JobTerms {
             identity: Arc::clone(&self.options.identity),
             trusted: self.options.trusted.iter().copied().collect::<TrustedKeys>(),

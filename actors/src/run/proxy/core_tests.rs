@@ -18,7 +18,7 @@ const BLOBS: usize = 10;
 const LIMITS: PeerLimits = PeerLimits { output_cap: 100, timeout: Duration::from_secs(10) };
 
 fn lease(id: u64) -> Lease {
-    Lease { id: LeaseId(id), test: CaseId(id), attempt: 1, urgent: false }
+    Lease { id: LeaseId(id), test: CaseId(id), attempt: 1, urgent: false, alone: false }
 }
 
 fn made(id: u64) -> (LeaseId, super::Made) {

@@ -66,7 +66,10 @@ pub(super) fn size(case: &TestCase) -> usize {
         _ => Vec::new(),
     };
     let env = case.env.iter().map(|(name, value)| name.len() + value.len());
-    let args = case.args.iter().chain(&case.expected_file).map(arg);
+    let process = case.process.as_deref();
+    let supplied = process.iter().flat_map(|process| &process.supplied).map(|(name, _)| name.len());
+    let input = process.and_then(|process| process.input());
+    let args = case.args.iter().chain(&case.expected_file).chain(input).map(arg).chain(supplied);
     let part = |part: &Part| match part {
         Part::Text(text) | Part::File(text) | Part::QuotedFile(text) | Part::QuotedPath(text) => text.len(),
     };
@@ -77,5 +80,6 @@ pub(super) fn size(case: &TestCase) -> usize {
     FIXED
         + program(&case.program)
         + setup
+        + process.map_or(0, |_| FIXED)
         + args.chain(texts).chain(patterns).chain(recipe).chain(env).map(|text| text + AROUND).sum::<usize>()
 }

@@ -126,6 +126,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             trials: Default::default(),
             viewer: None,
             permits: None,
+            isolates_serial: false,
             review: None,
         };
         let jobs = NonZeroUsize::new(2).unwrap();

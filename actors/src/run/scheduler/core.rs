@@ -11,6 +11,7 @@
 //! Each field of [`Core`] has a type that maintains its own invariants. Decisions that change several fields are made
 //! here and in this module's children; nothing else sees the fields.
 
+mod alone;
 mod assign;
 mod changed;
 mod confirm;
@@ -273,6 +274,11 @@ impl Core {
                 self.release_unconfirmable(effects);
             }
             ExecutorEventKind::HasChanges => drop(self.with_changes.insert(executor)),
+            ExecutorEventKind::IsolatesSerial => {
+                if let Some(entry) = self.executors.get_mut(executor) {
+                    entry.isolates_serial = true;
+                }
+            }
             ExecutorEventKind::Slots(slots) => {
                 if let Some(entry) = self.executors.get_mut(executor) {
                     entry.guessed_jobs = slots.max(1);
@@ -284,10 +290,10 @@ impl Core {
                 {
                     leased.started = Some(now);
                     let (index, live) = (leased.index, leased.live);
-                    let reported = self.leases.runs_elsewhere(index, executor).is_some();
                     if let Some(executor) = self.executors.get_mut(executor) {
-                        executor.starts();
+                        leased.company = executor.starts();
                     }
+                    let reported = self.leases.runs_elsewhere(index, executor).is_some();
                     // Reported once while the test is leased, even if it also starts elsewhere.
                     if live && !reported && !self.confirmations.has(index) {
                         let test = self.table.id(index);
@@ -357,6 +363,7 @@ impl Core {
             LeaseResult::Unsent { reason } => self.was_unsent(&leased, alone, &reason, effects),
             ending => {
                 let times = self.times(now, &leased, &ending);
+                self.note_company(&leased);
                 self.result(&leased, ending, times, effects);
             }
         }
@@ -386,10 +393,10 @@ impl Core {
         if let Some(took) = took {
             self.typical.add(took);
         }
-        let heavy = self.table.is_heavy(leased.index);
+        let constraint = self.table.constraint(leased.index);
         if let Some(executor) = self.executors.get_mut(leased.executor) {
             let (started, withdrawn) = (leased.started.is_some(), !leased.live);
-            executor.answers(now, Answered { heavy, started, withdrawn, work });
+            executor.answers(now, Answered { constraint, started, withdrawn, work });
             if matches!(ending, LeaseResult::Judged(_)) {
                 executor.unable = 0;
             }

@@ -130,7 +130,14 @@ impl World {
 
     /// Runs this many tests. Returns the seconds from the first lease to the last verdict.
     fn run(&mut self, tests: u64) -> f64 {
-        let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: id };
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: id,
+        };
         self.handle(Input::Found((0..tests).map(entry).collect()));
         self.handle(Input::AllFound);
         for (id, machine) in self.machines.clone() {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::Place;
 
 use super::constraint::Constraint;
-use super::leases::Leases;
+use super::leases::{Company, Leases};
 
 /// The speed of an executor is known after this many typical tests in at least this many busy seconds.
 const MEASURED_WORK: f64 = 20.0;
@@ -22,12 +22,18 @@ pub(super) struct Executor {
     pub(super) suspected: bool,
     /// True if too many of its unexpected results are unconfirmed.
     pub(super) in_doubt: bool,
-    /// True while it has a suspect, and so gets nothing else.
+    /// True while it has a suspect or a test that must run alone, and so gets nothing else.
     pub(super) isolated: bool,
     /// Number of leases that it has not answered.
     pub(super) leased: usize,
     /// Number of these leases that are of heavy tests.
     pub(super) heavy: usize,
+    /// Number of these leases that are of serial tests.
+    serial: usize,
+    /// True if it gives each serial test a network namespace.
+    pub(super) isolates_serial: bool,
+    /// Number of tests that it has started.
+    started: u64,
     /// Number of these leases that are withdrawn.
     pub(super) withdrawn: usize,
     /// Number of these leases whose tests have started.
@@ -62,6 +68,9 @@ impl Executor {
             isolated: false,
             leased: 0,
             heavy: 0,
+            serial: 0,
+            isolates_serial: false,
+            started: 0,
             withdrawn: 0,
             running: 0,
             most_running: 0,
@@ -100,6 +109,7 @@ impl Executor {
     /// its test may be running.
     pub(super) fn may_have(&self, constraint: Constraint, leases: &Leases) -> bool {
         (!constraint.heavy || self.heavy < self.max_heavy)
+            && (!constraint.serial || self.serial == 0 || self.isolates_serial)
             && constraint.group.is_none_or(|group| leases.is_free(group))
     }
 
@@ -124,23 +134,33 @@ impl Executor {
         slots.clamp(1, self.credit.max(1))
     }
 
-    pub(super) fn leases(&mut self, now: Instant, heavy: bool) {
+    pub(super) fn leases(&mut self, now: Instant, constraint: Constraint) {
         self.leased += 1;
-        self.heavy += usize::from(heavy);
+        self.heavy += usize::from(constraint.heavy);
+        self.serial += usize::from(constraint.serial);
         self.busy_since.get_or_insert(now);
     }
 
-    pub(super) fn starts(&mut self) {
+    /// Counts a test that starts. Returns what [`Self::had_company`] needs when it has ended.
+    pub(super) fn starts(&mut self) -> Company {
         self.running += 1;
+        self.started += 1;
         self.most_running = self.most_running.max(self.running);
+        if self.running > 1 { Company::Others } else { Company::NoneAt(self.started) }
+    }
+
+    /// Whether other tests ran at any time beside one that has just ended.
+    pub(super) fn had_company(&self, at_start: Company) -> bool {
+        at_start != Company::NoneAt(self.started)
     }
 
     /// Counts an answered lease.
     pub(super) fn answers(&mut self, now: Instant, answered: Answered) {
-        let Answered { heavy, started, withdrawn, work } = answered;
+        let Answered { constraint, started, withdrawn, work } = answered;
         let more_waited = self.live() > self.running;
         self.leased = self.leased.saturating_sub(1);
-        self.heavy = self.heavy.saturating_sub(usize::from(heavy));
+        self.heavy = self.heavy.saturating_sub(usize::from(constraint.heavy));
+        self.serial = self.serial.saturating_sub(usize::from(constraint.serial));
         self.running = self.running.saturating_sub(usize::from(started));
         self.withdrawn = self.withdrawn.saturating_sub(usize::from(withdrawn));
         self.isolated &= self.leased > 0;
@@ -192,7 +212,7 @@ impl Executor {
 /// The properties of an answered lease. `work`: its expected duration as a multiple of a typical one, if it ran to its
 /// end.
 pub(super) struct Answered {
-    pub(super) heavy: bool,
+    pub(super) constraint: Constraint,
     pub(super) started: bool,
     pub(super) withdrawn: bool,
     pub(super) work: Option<f64>,
@@ -202,7 +222,8 @@ pub(super) struct Answered {
 mod tests {
     use super::*;
 
-    const RAN: Answered = Answered { heavy: false, started: true, withdrawn: false, work: Some(1.0) };
+    const FREE: Constraint = Constraint { heavy: false, serial: false, group: None };
+    const RAN: Answered = Answered { constraint: FREE, started: true, withdrawn: false, work: Some(1.0) };
 
     #[test]
     fn slots_are_guessed_and_then_seen() {
@@ -210,7 +231,7 @@ mod tests {
         let mut executor = Executor::new(Place::Local, 9, 1);
         assert_eq!(executor.slots(), 3);
         for _ in 0..6 {
-            executor.leases(now, false);
+            executor.leases(now, FREE);
             executor.starts();
             executor.answers(now, RAN);
         }
@@ -222,7 +243,7 @@ mod tests {
         let now = Instant::now();
         let mut executor = Executor::new(Place::Local, 12, 1);
         for _ in 0..12 {
-            executor.leases(now, false);
+            executor.leases(now, FREE);
         }
         for slots in [4, 1, 6] {
             for _ in 0..30 {
@@ -230,7 +251,7 @@ mod tests {
                     executor.starts();
                 }
                 executor.answers(now, RAN);
-                executor.leases(now, false);
+                executor.leases(now, FREE);
             }
             assert_eq!(executor.slots(), slots);
         }
@@ -256,7 +277,7 @@ mod tests {
         executor.rated = Some(0.0001);
         assert!(executor.rate(begun, 0.1) > 0.9, "no rate is hopeless");
         for i in 1..=100_u64 {
-            executor.leases(begun + Duration::from_millis(100 * (i - 1)), false);
+            executor.leases(begun + Duration::from_millis(100 * (i - 1)), FREE);
             executor.starts();
             executor.answers(begun + Duration::from_millis(100 * i), RAN);
         }
@@ -271,7 +292,7 @@ mod tests {
         let mut executor = Executor::new(Place::Local, 9, 1);
         assert!((executor.rate(begun, 0.1) - 30.0).abs() < 1e-9);
         for i in 1..=1000_u64 {
-            executor.leases(begun + Duration::from_millis(50 * (i - 1)), false);
+            executor.leases(begun + Duration::from_millis(50 * (i - 1)), FREE);
             executor.starts();
             executor.answers(begun + Duration::from_millis(50 * i), RAN);
         }

@@ -19,6 +19,7 @@ pub(super) struct Leased {
     pub(super) attempt: u32,
     pub(super) since: Instant,
     pub(super) started: Option<Instant>,
+    pub(super) company: Company,
     /// How long the test waited at its executor, as measured and reported by the executor.
     pub(super) queued: Option<Duration>,
     /// True if the result counts. A withdrawn lease is not live; it takes up credit until it is answered.
@@ -27,6 +28,15 @@ pub(super) struct Leased {
     group: Option<TestGroup>,
     /// If the lease is not live and a group waits for its answer: when that was last seen, and the wait until then.
     withdrawn: Option<(Instant, Duration)>,
+}
+
+/// Whether other tests were running on its executor when a test started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Company {
+    /// Some were, or that is not known.
+    Others,
+    /// None was. The executor had started this many tests by then.
+    NoneAt(u64),
 }
 
 /// A lease that was live and no longer is.
@@ -72,6 +82,7 @@ impl Leases {
             attempt,
             since: now,
             started: None,
+            company: Company::Others,
             queued: None,
             live: true,
             group,

@@ -18,6 +18,10 @@ pub(super) struct RerunQueue {
     to_run: Vec<Index>,
     /// The tests in `tests` that need the scanned content, which only peers have.
     scanned: BTreeSet<Index>,
+    /// The tests in `tests` that must run [alone](super::core).
+    solitary: BTreeSet<Index>,
+    /// The serial tests whose last attempt had other tests beside it.
+    disturbed: BTreeSet<Index>,
     /// Number of tests that were unexpected in their first attempt that counts.
     at_first: u64,
 }
@@ -96,6 +100,33 @@ impl RerunQueue {
         self.scanned.contains(&index)
     }
 
+    /// Records whether the last attempt at a serial test had other tests beside it.
+    pub(super) fn set_disturbed(&mut self, index: Index, disturbed: bool) {
+        if disturbed {
+            self.disturbed.insert(index)
+        } else {
+            self.disturbed.remove(&index)
+        };
+    }
+
+    pub(super) fn was_disturbed(&self, index: Index) -> bool {
+        self.disturbed.contains(&index)
+    }
+
+    /// Records that the next attempt at a queued test must have its executor to itself.
+    pub(super) fn want_solitude(&mut self, index: Index) {
+        self.solitary.insert(index);
+    }
+
+    pub(super) fn wants_solitude(&self, index: Index) -> bool {
+        self.solitary.contains(&index)
+    }
+
+    /// Whether any such test waits for a lease.
+    pub(super) fn waits_for_solitude(&self) -> bool {
+        self.solitary.iter().any(|index| self.tests.get(index).is_some_and(|test| test.lease.is_none()))
+    }
+
     /// Returns the tests that need the scanned content and wait for a lease.
     pub(super) fn waiting_for_scanned(&self) -> impl Iterator<Item = Index> {
         self.scanned
@@ -141,6 +172,7 @@ impl RerunQueue {
     pub(super) fn take(&mut self, index: Index) -> Option<Failing> {
         let failing = self.tests.remove(&index)?;
         self.scanned.remove(&index);
+        self.solitary.remove(&index);
         if failing.lease.is_none() {
             self.stop_waiting(index);
         }

@@ -310,7 +310,7 @@ impl World {
                     self.known += 1;
                     let id = CaseId(self.known * 3);
                     self.groups.extend(group.map(|group| (id, group)));
-                    entries.push(Entry { id, slow, heavy, group, history_key: 0 });
+                    entries.push(Entry { id, slow, heavy, serial: false, group, history_key: 0 });
                 }
                 self.heavy.extend(entries.iter().filter(|entry| entry.heavy).map(|entry| entry.id));
                 self.handle(Input::Found(entries));
@@ -553,7 +553,8 @@ fn a_million_tests_go_through_one_by_one() {
 fn go_through_one_by_one(thousands: u64) {
     let mut core = Core::default();
     let mut effects = Vec::new();
-    let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: 0 };
+    let entry =
+        |id| Entry { id: CaseId(id), slow: false, heavy: false, serial: false, group: None, history_key: 0 };
     for batch in 0..thousands {
         let entries = (batch * 1000..(batch + 1) * 1000).map(entry).collect();
         core.handle(Instant::now(), Input::Found(entries), &mut effects);

@@ -1,6 +1,6 @@
 //! The tests of a run, in a compact form, since a run can have a million.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use flotilla_messages::{CaseId, Entry, TestGroup};
@@ -22,6 +22,8 @@ pub(super) struct Table {
     flags: Vec<u8>,
     /// The groups of the tests that have one.
     groups: BTreeMap<Index, TestGroup>,
+    /// The tests that are serial.
+    serial: BTreeSet<Index>,
     /// Tests that were leased and put back, except those with a constraint.
     again: VecDeque<Index>,
     /// Tests that cannot run beside some others, by what keeps them apart. They start as early as possible.
@@ -44,6 +46,7 @@ impl Default for Table {
             ids: Vec::new(),
             flags: Vec::new(),
             groups: BTreeMap::new(),
+            serial: BTreeSet::new(),
             again: VecDeque::new(),
             constrained: BTreeMap::new(),
             plain: [const { VecDeque::new() }; Length::COUNT],
@@ -70,8 +73,16 @@ impl Table {
         self.flags.push(if entry.heavy { HEAVY } else { 0 } | length.bits() << LENGTH_SHIFT);
         self.groups.extend(entry.group.map(|group| (index, group)));
         self.waiting += 1;
-        let constraint = Constraint { heavy: entry.heavy, group: entry.group };
-        if !constraint.is_none() {
+        self.serial.extend(entry.serial.then_some(index));
+        let constraint = self.constraint(index);
+        if constraint.serial {
+            // Longest first: many of them may run side by side.
+            let (flags, queue) = (&self.flags, self.constrained.entry(constraint).or_default());
+            let is_before = |other: &Index| {
+                flags.get(*other as usize).is_some_and(|it| it >> LENGTH_SHIFT >= length.bits())
+            };
+            queue.insert(queue.partition_point(is_before), index);
+        } else if !constraint.is_none() {
             self.constrained.entry(constraint).or_default().push_back(index);
         } else if let Some(queue) = self.plain.get_mut(usize::from(length.bits())) {
             queue.push_back(index);
@@ -154,7 +165,8 @@ impl Table {
 
     /// Returns what keeps the test from running beside others.
     pub(super) fn constraint(&self, index: Index) -> Constraint {
-        Constraint { heavy: self.is_heavy(index), group: self.groups.get(&index).copied() }
+        let (heavy, serial) = (self.is_heavy(index), self.serial.contains(&index));
+        Constraint { heavy, serial, group: self.groups.get(&index).copied() }
     }
 
     pub(super) fn id(&self, index: Index) -> CaseId {
@@ -211,7 +223,7 @@ mod tests {
     use super::*;
 
     fn entry(id: u64, slow: bool, heavy: bool) -> Entry {
-        Entry { id: CaseId(id), slow, heavy, group: None, history_key: 0 }
+        Entry { id: CaseId(id), slow, heavy, serial: false, group: None, history_key: 0 }
     }
 
     fn drained(table: &mut Table, heavy_allowed: bool) -> Vec<u64> {

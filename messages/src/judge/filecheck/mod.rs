@@ -22,9 +22,11 @@ mod input;
 mod matcher;
 mod pattern;
 mod piece;
+mod python_pattern;
 mod re;
 mod report;
 #[cfg(test)]
 mod tests;
 
 pub(super) use matcher::failure;
+pub use python_pattern::PythonPattern;

@@ -69,8 +69,14 @@ impl Build {
     /// builds and no option that chooses one.
     pub fn read(options: &Options, dialect: &Dialect, lenient: bool) -> Result<Self, OpenError> {
         let keys = build_keys(&options.root, dialect);
-        if dialect.layout == Layout::Bare {
-            return Self::of_host(options, dialect, &keys);
+        match dialect.layout {
+            Layout::Bare => return Self::of_host(options, dialect, &keys),
+            // None of V8's properties applies.
+            Layout::Node => {
+                let build = Self::of_host(options, dialect, &keys)?;
+                return Ok(Self { variables: BTreeMap::new(), keys: Vec::new(), ..build });
+            }
+            Layout::Configured | Layout::PerMode => {}
         }
         if let Some(found) = locate::find(options)? {
             return Self::configured(found, options, dialect, &keys, lenient);

@@ -7,7 +7,7 @@ use super::checkout::looks_like_test262;
 use super::recent::{NEWEST, NEWEST_KNOWN};
 use super::test262::BARE_TEST262;
 use super::versions::V9_2;
-use super::{Dialect, Since, Version, classic, older, recent, versions};
+use super::{Dialect, Layout, Since, Version, classic, older, recent, versions};
 use crate::syntax::read::read;
 
 /// The rules for a tree, and its version if that is known.
@@ -43,6 +43,7 @@ impl fmt::Display for Detected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.dialect.name;
         match self.version {
+            Some(version) if self.dialect.layout == Layout::Node => write!(f, "{name} {version}"),
             Some(version) if !name.ends_with(&format!(" {version}")) => write!(f, "{name} (for {version})"),
             _ => f.write_str(name),
         }

@@ -14,6 +14,8 @@ use crate::kit::shard::Sharding;
 pub struct Dialect {
     /// The version whose rules these are, such as `V8 9.2`.
     pub name: &'static str,
+    /// The name of the program that `--shell` stands in for.
+    pub shell: &'static str,
     /// The order of a command line's parts.
     pub order: &'static [Part],
     /// The mode's flags in debug builds.
@@ -220,4 +222,6 @@ pub enum Layout {
     PerMode,
     /// Nowhere: the tree is a single suite without builds.
     Bare,
+    /// In `Release` or `Debug` of `--outdir`, without a configuration: the tree is a checkout of Node.js.
+    Node,
 }

@@ -106,7 +106,7 @@ impl Core {
             if is_local && self.confirm_next(now, id) {
                 continue;
             }
-            if !within {
+            if !within || self.is_being_emptied(id) {
                 return;
             }
             // Later, no peer may be left that has the scanned content.
@@ -177,13 +177,14 @@ impl Core {
     pub(super) fn lease(&mut self, now: Instant, id: ExecutorId, index: Index) -> LeaseId {
         let constraint = self.table.constraint(index);
         let (lease, attempt) = self.leases.add(now, id, index, constraint.group);
-        let isolated = self.needs_isolation(id, index);
+        let alone = self.reruns.wants_solitude(index);
+        let isolated = alone || self.needs_isolation(id, index);
         if let Some(executor) = self.executors.get_mut(id) {
             executor.isolated = isolated && executor.leased == 0;
-            executor.leases(now, constraint.heavy);
+            executor.leases(now, constraint);
         }
         let urgent = !constraint.is_none() && !self.table.keeps_order();
-        self.orders.assign(id, Lease { id: lease, test: self.table.id(index), attempt, urgent });
+        self.orders.assign(id, Lease { id: lease, test: self.table.id(index), attempt, urgent, alone });
         lease
     }
 

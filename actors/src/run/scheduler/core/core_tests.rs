@@ -27,7 +27,14 @@ fn handled(core: &mut Core, input: Input) -> Vec<Effect> {
 }
 
 fn found(ids: &[u64]) -> Input {
-    let entry = |&id| Entry { id: CaseId(id), slow: false, heavy: id >= 100, group: None, history_key: 0 };
+    let entry = |&id| Entry {
+        id: CaseId(id),
+        slow: false,
+        heavy: id >= 100,
+        serial: false,
+        group: None,
+        history_key: 0,
+    };
     Input::Found(ids.iter().map(entry).collect())
 }
 

@@ -28,7 +28,9 @@ impl Core {
         let (mut slots, mut heavy_slots) = (0.0, 0.0);
         let mut add = |constraint: Constraint, length: Length, tests: usize| {
             let each = (length.seconds(typical).max(at_least) / WORTHWHILE).min(1.0);
-            *if constraint.heavy { &mut heavy_slots } else { &mut slots } += each * tests as f64;
+            // A peer runs as few serial tests at a time as heavy ones, or fewer.
+            *if constraint.heavy || constraint.serial { &mut heavy_slots } else { &mut slots } +=
+                each * tests as f64;
         };
         self.table.queues().for_each(|(constraint, length, tests)| add(constraint, length, tests));
         for (_, leased) in self.leases.live_until(self.leases.last()) {

@@ -30,6 +30,9 @@ impl Core {
         if constraint.group.is_some() {
             return Why::Group;
         }
+        if constraint.serial {
+            return Why::Serial;
+        }
         if constraint.heavy {
             return Why::Heavy;
         }

@@ -69,7 +69,14 @@ impl Bench {
     }
 
     fn found(&mut self, tests: &[u64]) -> Vec<Placement> {
-        let entry = |&id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: id };
+        let entry = |&id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: id,
+        };
         self.input(Input::Found(tests.iter().map(entry).collect()))
     }
 

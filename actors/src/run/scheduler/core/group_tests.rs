@@ -7,7 +7,8 @@ use super::*;
 /// Finds tests of one group.
 fn grouped(ids: &[u64]) -> Input {
     let group = Some(TestGroup::named("db"));
-    let entry = |&id| Entry { id: CaseId(id), slow: false, heavy: false, group, history_key: 0 };
+    let entry =
+        |&id| Entry { id: CaseId(id), slow: false, heavy: false, serial: false, group, history_key: 0 };
     Input::Found(ids.iter().map(entry).collect())
 }
 

@@ -39,8 +39,16 @@ impl Core {
         if self.reruns.wants_scanned(index) {
             self.replace_failure(index, &mut attempt);
         }
+        let was_alone = self.reruns.wants_solitude(index);
+        if was_alone {
+            self.replace_disturbed(index, &attempt, effects);
+        }
         let needs_scanned = self.needs_scanned(index, &attempt);
-        if needs_scanned || (!attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects)) {
+        let needs_solitude = !needs_scanned && !was_alone && self.needs_solitude(index, &attempt);
+        if needs_scanned
+            || needs_solitude
+            || (!attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects))
+        {
             self.withdraw_copies(index);
             self.leases.count_attempt(index, attempt.number);
             let test = self.table.id(index);
@@ -48,6 +56,8 @@ impl Core {
             self.reruns.push(index, attempt);
             if needs_scanned {
                 self.reruns.want_scanned(index);
+            } else if needs_solitude {
+                self.reruns.want_solitude(index);
             }
             return;
         }
@@ -104,7 +114,7 @@ impl Core {
         let Some(index) = next else { return false };
         let lease = self.lease(now, id, index);
         self.reruns.leased(index, lease);
-        self.placed(lease, Why::Rerun);
+        self.placed(lease, if self.reruns.wants_solitude(index) { Why::Alone } else { Why::Rerun });
         true
     }
 
@@ -113,6 +123,9 @@ impl Core {
             return false;
         }
         let Some(executor) = self.executors.get(id) else { return false };
+        if self.reruns.wants_solitude(index) && executor.leased > 0 {
+            return false;
+        }
         if self.reruns.wants_scanned(index) {
             return self.has_scanned(id) && !self.strikes.is_suspect(index);
         }

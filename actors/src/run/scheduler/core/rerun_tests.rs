@@ -66,7 +66,14 @@ impl World {
     }
 
     fn find(&mut self, tests: std::ops::RangeInclusive<u64>) {
-        let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: 0 };
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: 0,
+        };
         self.handle(Input::Found(tests.map(entry).collect()));
         let found = std::mem::take(&mut self.effects);
         self.handle(Input::AllFound);
@@ -360,6 +367,7 @@ fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
         id: CaseId(2),
         slow: false,
         heavy: false,
+        serial: false,
         group: None,
         history_key: 0,
     }]));

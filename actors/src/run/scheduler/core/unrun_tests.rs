@@ -23,7 +23,14 @@ impl World {
     fn new(tests: u64, limit: u64) -> Self {
         let limit = FailureLimit { failures: NonZeroU64::new(limit), flaky_counts: false, local_jobs: None };
         let mut world = Self { core: Core::default().with_limit(limit), begun: Instant::now() };
-        let entry = |id| Entry { id: CaseId(id), slow: false, heavy: false, group: None, history_key: 0 };
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: 0,
+        };
         world.handle(0, Input::Found((1..=tests).map(entry).collect()));
         world.handle(0, Input::AllFound);
         world.handle(0, Input::Joined { executor: HERE, place: Place::Local, credit: 1, max_heavy: 1 });

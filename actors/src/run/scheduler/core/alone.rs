@@ -1,0 +1,52 @@
+//! Serial tests that failed beside other tests, or in a network namespace of their own.
+//!
+//! Node's runner starts serial tests last, one at a time. Running them beside others saves time, but must not change a
+//! verdict. So such a test runs once more, on an executor that has nothing else, and that result takes the place of the
+//! failure. It waits among the [reruns](super::rerun), so the failure counts after all if the run stops before.
+
+use super::Core;
+use crate::execution::executor::{ExecutorId, LeaseResult};
+use crate::run::aggregator::Attempt;
+use crate::run::scheduler::effect::Effect;
+use crate::run::scheduler::leases::Leased;
+use crate::run::scheduler::table::Index;
+
+impl Core {
+    /// Notes whether the attempt of this lease, which has just been answered, was disturbed.
+    pub(super) fn note_company(&mut self, leased: &Leased) {
+        if self.table.constraint(leased.index).serial {
+            let executor = self.executors.get(leased.executor);
+            let disturbed = executor.is_some_and(|it| it.isolates_serial || it.had_company(leased.company));
+            self.reruns.set_disturbed(leased.index, disturbed);
+        }
+    }
+
+    /// Whether this attempt is a failure that must be repeated alone.
+    pub(super) fn needs_solitude(&self, index: Index, attempt: &Attempt) -> bool {
+        self.reruns.was_disturbed(index)
+            && matches!(attempt.ending, LeaseResult::Judged(_))
+            && !attempt.as_expected()
+            && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
+    }
+
+    /// Drops the failure that an attempt alone replaces, and tells the user if that changes the verdict.
+    pub(super) fn replace_disturbed(&mut self, index: Index, attempt: &Attempt, effects: &mut Vec<Effect>) {
+        self.reruns.take(index);
+        if let Some(case) = attempt.ending.case() {
+            let how =
+                if attempt.as_expected() { "but not alone; that verdict counts" } else { "and again alone" };
+            effects.push(Effect::notice(format!("{} failed beside other tests, {how}", case.name)));
+        }
+    }
+
+    /// Whether an executor must get no further tests, so that a test can run alone there.
+    pub(super) fn is_being_emptied(&self, id: ExecutorId) -> bool {
+        self.reruns_are_urgent()
+            && self.reruns.waits_for_solitude()
+            && self.executors.get(id).is_some_and(|executor| executor.leased > 0)
+    }
+}
+
+#[cfg(test)]
+#[path = "alone_tests.rs"]
+mod tests;

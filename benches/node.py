@@ -1,0 +1,131 @@
+#!/usr/bin/env python3
+"""Runs a Node.js tree with `runner` and with its own tools/test.py, and compares verdicts and wall times.
+
+    benches/node.py TREE verdicts [SUITE...]   both runners; default: the tree's default suites
+    benches/node.py TREE xargs                 parallel: runner against `xargs -P2`
+    benches/node.py TREE isolate               sequential: ten runs with --isolate-network against one without
+    benches/node.py TREE twice [SUITE...]      two runs of the tree at once, against one alone
+
+The binary is TREE/out/Release/node. Everything runs with -j2 in a new network namespace that has only a loopback interface,
+which needs root; with --user, the runners then run as that user, who must own the tree. `runner` starts without a history.
+"""
+
+import argparse
+import json
+import os
+import re
+import shlex
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+# For xargs, which stops at a command that a signal has ended, and at exit code 255.
+WRAPPER = 'eval "$1" >"$NODE_TEST_DIR/$$" 2>&1 </dev/null; echo $? >>"$NODE_TEST_DIR/codes"; rm "$NODE_TEST_DIR/$$"'
+
+
+class Run:
+    """A command in the tree that writes TAP to `self.tap`."""
+
+    def __init__(self, words, stdin=subprocess.DEVNULL):
+        self.dir = Path(tempfile.mkdtemp(prefix="node-"))
+        self.tap = self.dir / "tap"
+        if args.user:
+            os.chown(self.dir, args.user, args.user)
+        env = {"PATH": "/usr/bin:/bin", "HOME": str(self.dir), "LANG": "C.UTF-8", "BENCH": str(self.dir)}
+        env |= {"NODE_TEST_DIR": str(self.dir)} if words[0] == "xargs" else {}
+        user = {"user": args.user, "group": args.user, "extra_groups": []} if args.user else {}
+        words = [word.replace("%TAP", str(self.tap)) for word in map(str, words)]
+        self.begun, out = time.monotonic(), open(self.dir / "out", "w")
+        self.process = subprocess.Popen(words, cwd=args.tree, env=env, stdin=stdin, stdout=out, stderr=out, **user)
+
+    def wait(self):
+        self.process.wait()
+        self.seconds = time.monotonic() - self.begun
+        self.left = [pid for pid in os.listdir("/proc") if pid.isdigit() and self.owns(pid)]
+        for pid in self.left:
+            os.kill(int(pid), 9)
+        return self
+
+    def owns(self, pid):
+        try:
+            return f"BENCH={self.dir}\0".encode() in Path(f"/proc/{pid}/environ").read_bytes()
+        except OSError:
+            return False
+
+    def verdicts(self):
+        """The sorted verdicts of each name: a script and a module may share one."""
+        found = {}
+        for verdict, name in re.findall(r"(?m)^(ok|not ok) \d+ (\S+)", self.tap.read_text(errors="replace")):
+            found[name] = sorted([*found.get(name, []), verdict])
+        return found
+
+    def describe(self, what):
+        verdicts = sum(self.verdicts().values(), [])
+        alone = (self.dir / "out").read_text(errors="replace").count("but not alone")
+        print(f"{what}: {len(verdicts)} tests, {verdicts.count('not ok')} failed, {alone} passed only alone, "
+              f"{self.seconds:.1f} s, {len(self.left)} processes left; logs in {self.dir}", flush=True)
+        return self
+
+
+def runner(*words):
+    return Run([args.runner, "--no-config", "--no-history", "--no-network", "-j2", "--logfile=%TAP", *words])
+
+
+def differences(one, other):
+    one, other = one.verdicts(), other.verdicts()
+    names = sorted(name for name in one | other if one.get(name) != other.get(name))
+    for name in names:
+        print(f"  {name}: {one.get(name)} against {other.get(name)}")
+    return len(names)
+
+
+def verdicts():
+    ours = runner(*args.suites).wait().describe("runner")
+    theirs = Run(["python3", "-B", "tools/test.py", "-j2", "-p", "tap", "--logfile=%TAP", *args.suites])
+    theirs.wait().describe("test.py")
+    print(f"{differences(ours, theirs)} different; wall time {ours.seconds / theirs.seconds:.3f} of test.py's")
+
+
+def xargs():
+    listed = subprocess.check_output([args.runner, "--no-config", "--list-format=json", "parallel"], cwd=args.tree)
+    tests = [test for test in map(json.loads, listed.splitlines()) if not test["skipped"]]
+    with tempfile.TemporaryFile("w+") as lines:
+        for number, test in enumerate(tests):
+            env = [f"{name}={value}" for name, value in (test["env"] | {"TEST_SERIAL_ID": number}).items()]
+            argv = [str(args.tree / word) if word.startswith(("out/", "test/")) else word for word in test["argv"]]
+            lines.write(" ".join([*env, shlex.join(argv)]) + "\0")
+        lines.seek(0)
+        plain = Run(["xargs", "-0", "-n1", "-P2", "sh", "-c", WRAPPER, "sh"], stdin=lines).wait()
+    codes = (plain.dir / "codes").read_text().split()
+    print(f"xargs: {len(codes)} of {len(tests)} lines ran, {len(codes) - codes.count('0')} failed, {plain.seconds:.1f} s")
+    ours = runner("parallel").wait().describe("runner")
+    print(f"wall time {ours.seconds / plain.seconds:.3f} of that of xargs")
+
+
+def isolate():
+    serial = runner("sequential").wait().describe("serial")
+    runs = [runner("--isolate-network", "sequential").wait().describe("isolated") for _ in range(10)]
+    ratios = [run.seconds / serial.seconds for run in runs]
+    different = sum(differences(run, serial) for run in runs)
+    print(f"{different} different; wall time: median {statistics.median(ratios):.2f}, worst {max(ratios):.2f} of serial")
+
+
+def twice():
+    alone = runner(*args.suites).wait().describe("alone")
+    both = [run.wait().describe("beside another") for run in [runner(*args.suites), runner(*args.suites)]]
+    print(f"{sum(differences(run, alone) for run in both)} different")
+
+
+parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+parser.add_argument("tree", type=lambda path: Path(path).resolve())
+parser.add_argument("what", choices=["verdicts", "xargs", "isolate", "twice"])
+parser.add_argument("suites", nargs="*")
+parser.add_argument("--user", type=int, metavar="UID")
+parser.add_argument("--runner", type=os.path.abspath, default=Path(__file__).resolve().parent.parent / "target/release/runner")
+args = parser.parse_args()
+if "IN_NAMESPACE" not in os.environ:
+    os.execvp("unshare", ["unshare", "-n", "sh", "-c", 'ip link set lo up && IN_NAMESPACE=1 exec "$@"', "sh", sys.executable, *sys.argv])
+globals()[args.what]()

@@ -1,0 +1,212 @@
+//! Node's tests (Node 18 to 25 `tools/test.py`: `TestOutput`; the `testcfg.py` of message and pseudo-tty).
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+
+use super::comparison::{Comparison, WHOLE};
+use super::exit::exit_failure;
+use super::printed::Printed;
+use super::template::{interpolate, wildcards};
+use super::text::{quoted, rstrip, split_lines, strip};
+use super::too_long::TooLong;
+use crate::outcome::{Exit, Output};
+use crate::untrusted::{SHORT, untrusted_text};
+
+/// The line of `common.skip`. The lines of `node:test`, such as `# skipped 0`, do not match.
+pub(super) const SKIP: &str = r"(?m)^1\.\.0 # (?i:skip)\S*[ \t]*(.*)";
+/// A line with which V8 gives up optimizing a function (`DeoptsCheckProgressIndicator`).
+pub(super) const DEOPT: &str = r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because|reason):.*";
+
+static PATTERNS: LazyLock<[Option<Regex>; 2]> =
+    LazyLock::new(|| [SKIP, DEOPT].map(|pattern| Regex::new(pattern).ok()));
+
+/// How one of Node's tests is judged. Every signal is a crash, SIGABRT too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeJudge {
+    /// Whether the test must fail. A crash or a timeout is not inverted.
+    pub negative: bool,
+    /// How the output is compared with the expected file, if it is. The exit code then does not count.
+    pub template: Option<NodeTemplate>,
+    /// Whether the test fails if V8 reports that it cannot optimize a function (`--check-deopts`).
+    pub forbids_deopts: bool,
+}
+
+/// The comparison of standard output, followed by standard error, with a `.out` file.
+///
+/// In its lines `*` matches any text, `%(basename)s` is the name of the test's file and `%%` a `%`. It has no comments.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeTemplate {
+    /// The value of `%(basename)s`.
+    pub basename: String,
+    /// Whether the test ran in a terminal. Control characters and trailing blanks then do not count, nor do signals.
+    pub terminal: bool,
+}
+
+impl NodeJudge {
+    /// Whether a process crashed.
+    pub(super) fn crashed(&self, output: &Output) -> bool {
+        let in_terminal = self.template.as_ref().is_some_and(|template| template.terminal);
+        !output.timed_out && !in_terminal && matches!(output.exit, Exit::Signal(_))
+    }
+
+    /// The reason that a test gives for skipping itself, if it did.
+    pub(super) fn skip_reason(&self, exit: Exit, stdout: &Printed<'_>) -> Option<String> {
+        let [skip, _] = &*PATTERNS;
+        let may_skip = exit.success() && !self.negative && self.template.is_none();
+        let found = stdout.first(skip.as_ref().filter(|_| may_skip)?).ok()??;
+        let reason = found.captures.get(1).map(|reason| reason.as_str().trim()).filter(|it| !it.is_empty());
+        Some(untrusted_text(reason.unwrap_or("no reason given"), SHORT))
+    }
+
+    /// Why the output is wrong, if it is.
+    pub(super) fn failure(
+        &self,
+        output: &Output,
+        stdout: &Printed<'_>,
+        expected: &[u8],
+    ) -> Result<Option<String>, TooLong> {
+        let Some(template) = &self.template else {
+            return exit_failure(output.exit).map_or_else(|| self.deopt(stdout), |why| Ok(Some(why)));
+        };
+        let text = template.text(output).ok_or_else(|| TooLong("only a part of it was kept".into()))?;
+        let mut comparison = Comparison::new(WHOLE, expected_lines(expected));
+        for line in template.lines(&text) {
+            comparison.line(line, |wanted| {
+                Ok(template
+                    .pattern(&String::from_utf8_lossy(wanted))?
+                    .is_match(&String::from_utf8_lossy(line)))
+            });
+        }
+        Ok(comparison.finish())
+    }
+
+    fn deopt(&self, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
+        let [_, Some(deopt)] = &*PATTERNS else { return Ok(None) };
+        if !self.forbids_deopts {
+            return Ok(None);
+        }
+        let line = stdout.first(deopt)?.and_then(|found| found.captures.get(0));
+        Ok(line.map(|line| format!("printed {}", quoted(Some(line.as_str())))))
+    }
+}
+
+impl NodeTemplate {
+    /// The text that is compared; `None` if only a part of the output was kept.
+    pub fn text(&self, output: &Output) -> Option<Vec<u8>> {
+        if output.stdout.cut() > 0 || output.stderr.cut() > 0 {
+            return None;
+        }
+        let mut text = [&output.stdout.bytes[..], &output.stderr.bytes].concat();
+        if self.terminal {
+            // tools/pseudo-tty.py
+            text.retain(|byte| *byte >= b' ' || b"\t\n\r\x0c".contains(byte));
+        }
+        Some(text)
+    }
+
+    /// The lines of a text that count: not blank ones, nor those of Valgrind.
+    pub(super) fn lines<'t>(&self, text: &'t [u8]) -> impl Iterator<Item = &'t [u8]> + use<'t> {
+        let terminal = self.terminal;
+        let counts =
+            |line: &&[u8]| !(strip(line).is_empty() || line.starts_with(b"==") || line.starts_with(b"**"));
+        split_lines(text).filter(counts).map(move |line| if terminal { rstrip(line) } else { line })
+    }
+
+    /// A line of the template as an anchored regular expression.
+    ///
+    /// # Errors
+    /// A `%` that is not doubled.
+    pub fn pattern(&self, line: &str) -> Result<Regex, String> {
+        wildcards(&interpolate(line, &self.basename)?, &[])
+    }
+}
+
+/// The lines of a template that an output must match.
+pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
+    split_lines(template).map(rstrip).filter(|line| !line.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::verdict::tests::printed;
+    use super::super::{Judge, Judging, judge};
+    use super::*;
+    use crate::outcome::Captured;
+    use crate::outcome::Outcome::{self, Crash, Fail, Pass, Skip, Timeout};
+
+    fn outcome(rules: &NodeJudge, stdout: &str, exit: Exit) -> Outcome {
+        judge(&Judge::Node(rules.clone()), &printed(stdout, exit), None).outcome
+    }
+
+    fn compared(terminal: bool, [stdout, stderr]: [&str; 2], exit: Exit, expected: &str) -> Outcome {
+        let template = Some(NodeTemplate { basename: "a.js".into(), terminal });
+        let output = Output { stderr: Captured::whole(stderr), ..printed(stdout, exit) };
+        judge(
+            &Judge::Node(NodeJudge { template, ..NodeJudge::default() }),
+            &output,
+            Some(expected.as_bytes()),
+        )
+        .outcome
+    }
+
+    #[test]
+    fn every_signal_is_a_crash_and_negative_tests_invert_only_failures() {
+        let negative = NodeJudge { negative: true, ..NodeJudge::default() };
+        let exits = [Exit::Code(0), Exit::Code(3), Exit::Signal(6), Exit::Signal(11)];
+        assert_eq!(exits.map(|exit| outcome(&NodeJudge::default(), "", exit)), [Pass, Fail, Crash, Crash]);
+        assert_eq!(exits.map(|exit| outcome(&negative, "", exit)), [Fail, Pass, Crash, Crash]);
+        let late = Output { timed_out: true, ..printed("", Exit::Signal(15)) };
+        assert_eq!(judge(&Judge::Node(negative), &late, None).outcome, Timeout);
+    }
+
+    #[test]
+    fn only_the_line_of_common_skip_is_a_skip() {
+        let plain = NodeJudge::default();
+        let judged =
+            judge(&Judge::Node(plain.clone()), &printed("1..0 # Skipped: no crypto\n", Exit::Code(0)), None);
+        assert_eq!((judged.outcome, judged.why.as_deref()), (Skip, Some("no crypto")));
+        assert_eq!(outcome(&plain, "ok 1 - a # SKIP later\n1..1\n# skipped 1\n", Exit::Code(0)), Pass);
+        assert_eq!(outcome(&plain, "1..0 # Skipped: a part\n", Exit::Code(1)), Fail);
+        let negative = NodeJudge { negative: true, ..plain };
+        assert_eq!(outcome(&negative, "1..0 # Skipped: x\n", Exit::Code(0)), Fail);
+    }
+
+    #[test]
+    fn a_skip_is_found_in_output_that_is_too_long_to_keep() {
+        let (rules, text) =
+            (Judge::Node(NodeJudge::default()), "x\n".repeat(99) + "1..0 # Skipped: far\nx\nx\n");
+        let mut judging = Judging::new(&rules, None);
+        judging.stdout.read(text.as_bytes());
+        let mut output = printed(&text, Exit::Code(0));
+        output.stdout.cut_to(4);
+        assert_eq!(judging.judge(&output).unwrap().why.as_deref(), Some("far"));
+    }
+
+    #[test]
+    fn templates_cover_both_streams_and_ignore_the_exit_code() {
+        let message = |streams, expected| compared(false, streams, Exit::Code(1), expected);
+        assert_eq!(message(["a\n\n== x\n", "/t/a.js:3 5%\r\n"], "a\n\n*%(basename)s:* 5%%  \n"), Pass);
+        assert_eq!(message(["a", "b\n"], "ab\n"), Pass, "the streams are joined as they are");
+        assert_eq!(message(["a\n", ""], "# comment\na\n"), Fail);
+        assert_eq!(message(["1\n", ""], "{NUMBER}\n"), Fail);
+        assert_eq!(message(["a \n", ""], "a\n"), Fail);
+        assert_eq!(compared(false, ["a\n", ""], Exit::Signal(6), "a\n"), Crash);
+    }
+
+    #[test]
+    fn in_a_terminal_control_characters_trailing_blanks_and_signals_do_not_count() {
+        assert_eq!(compared(true, ["\x1b[31ma\x04 \n", ""], Exit::Signal(6), "[31ma\n"), Pass);
+        assert_eq!(compared(true, ["b\n", ""], Exit::Code(0), "a\n"), Fail);
+    }
+
+    #[test]
+    fn deopts_fail_a_test_only_on_request() {
+        let line = "[disabled optimization for f, reason: too big]\n";
+        assert_eq!(outcome(&NodeJudge::default(), line, Exit::Code(0)), Pass);
+        let strict = NodeJudge { forbids_deopts: true, ..NodeJudge::default() };
+        assert_eq!(outcome(&strict, line, Exit::Code(0)), Fail);
+        assert_eq!(outcome(&strict, "[completed optimizing f]\n", Exit::Code(0)), Pass);
+    }
+}

@@ -1,0 +1,153 @@
+//! Deno's list of Node's tests (`tests/node_compat/config.jsonc`): `{"tests": {"parallel/test-a.js": {...}}}`.
+//!
+//! A test that is not in the list is skipped. `output`, with which Deno pins the text of a failure, is not compared.
+
+use std::path::Path;
+
+use jsonc_parser::ast::{Object, ObjectProp, Value};
+use jsonc_parser::common::Ranged;
+use jsonc_parser::{CollectOptions, ParseOptions, parse_to_ast};
+
+use super::entries::{Entry, EntryFile, Naming};
+use super::outcomes::Outcomes;
+use crate::syntax::python::{Diagnostic, Problem};
+
+/// The keys that say whether a test runs on some machines: the system, and the architecture if only one is meant.
+const PLATFORMS: [(&str, &str, Option<&str>); 5] = [
+    ("linux", "linux", None),
+    ("darwin", "macos", None),
+    ("windows", "windows", None),
+    ("linuxAarch64", "linux", Some("aarch64")),
+    ("linuxX86_64", "linux", Some("x86_64")),
+];
+/// How often Deno's runner reruns a flaky test.
+const RETRIES: u32 = 2;
+
+/// Reads such a file.
+///
+/// # Errors
+/// Invalid JSON, or a value of the wrong type, with its position.
+pub fn read(path: &Path, text: &str) -> Result<EntryFile, Diagnostic> {
+    let mut file = EntryFile::new(path, Naming::Across);
+    read_into(&mut file, text).map_err(|problem| problem.located(path, text))?;
+    let reason = Some(format!("it is not listed in {}", path.display()));
+    file.unlisted = Some(Entry { reason, ..Entry::new("*", 0, Outcomes::SKIP) });
+    Ok(file)
+}
+
+fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
+    let parsed = parse_to_ast(text, &CollectOptions::default(), &ParseOptions::default())
+        .map_err(|error| Problem::new(error.range().start, error.kind().to_string()))?;
+    let tests = parsed.value.as_ref().and_then(|all| all.as_object()?.get_object("tests"));
+    let (mut line, mut counted) = (1, 0);
+    for test in &tests.ok_or_else(|| Problem::new(0, "expected an object with the key \"tests\""))?.properties
+    {
+        line += text.get(counted..test.start()).unwrap_or_default().matches('\n').count();
+        counted = test.start();
+        let mut entry = Entry::new(test.name.as_str(), line, Outcomes::PASS);
+        let mut skipped = false;
+        for key in &object(&test.value)?.properties {
+            if !apply(key, &mut entry, &mut skipped)? {
+                let (path, name) = (file.path.display(), key.name.as_str());
+                file.warnings.push(format!("{path}:{line}: unknown key '{name}'"));
+            }
+        }
+        file.entries.push(Entry { outcomes: if skipped { Outcomes::SKIP } else { entry.outcomes }, ..entry });
+    }
+    Ok(())
+}
+
+/// Applies one key of a test. Returns whether it is known.
+fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<bool, Problem> {
+    let value = &key.value;
+    let fails = entry.outcomes.without(Outcomes::PASS) | Outcomes::FAIL;
+    match key.name.as_str() {
+        "ignore" => *skipped |= boolean(value)?,
+        "reason" => entry.reason = Some(string(value)?),
+        "flaky" if boolean(value)? => {
+            entry.outcomes |= Outcomes::FLAKY;
+            entry.settings.retries = Some(RETRIES);
+        }
+        "exitCode" if value.as_number_lit().is_none_or(|code| code.value != "0") => entry.outcomes = fails,
+        "flaky" | "exitCode" | "output" => {}
+        "env" => {
+            for variable in &object(value)?.properties {
+                entry.settings.env.insert(variable.name.as_str().into(), string(&variable.value)?);
+            }
+        }
+        "extraDenoArgs" => {
+            let list = value.as_array().ok_or_else(|| expected(value, "a list of strings"))?;
+            entry.flags = list.elements.iter().map(string).collect::<Result<_, _>>()?;
+        }
+        name => {
+            let Some((_, system, arch)) = PLATFORMS.iter().find(|(key, ..)| *key == name) else {
+                return Ok(false);
+            };
+            let is_here =
+                *system == std::env::consts::OS && arch.is_none_or(|it| it == std::env::consts::ARCH);
+            match value {
+                Value::Object(_) if is_here => entry.outcomes = fails,
+                Value::Object(_) => {}
+                _ => *skipped |= !boolean(value)? && is_here,
+            }
+        }
+    }
+    Ok(true)
+}
+
+fn expected(value: &Value<'_>, what: &str) -> Problem {
+    Problem::new(value.start(), format!("expected {what}"))
+}
+
+fn object<'v, 'a>(value: &'v Value<'a>) -> Result<&'v Object<'a>, Problem> {
+    if let Value::Object(object) = value { Ok(object) } else { Err(expected(value, "an object")) }
+}
+
+fn boolean(value: &Value<'_>) -> Result<bool, Problem> {
+    value.as_boolean_lit().map(|it| it.value).ok_or_else(|| expected(value, "true or false"))
+}
+
+fn string(value: &Value<'_>) -> Result<String, Problem> {
+    value.as_string_lit().map(|it| it.value.to_string()).ok_or_else(|| expected(value, "a string"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::super::entries::Layer;
+    use super::super::{Expectations, StatusFile};
+    use super::*;
+
+    #[test]
+    fn listed_tests_run_as_their_keys_say_and_others_are_skipped() {
+        let text = r#"{"tests": { // why
+            "s/a.js": {},
+            "s/b.mjs": {"ignore": true, "reason": "no"},
+            "s/c.js": {"exitCode": 1, "output": "x", "windows": false},
+            "s/d.js": {"linux": false, "darwin": false, "new": 1},
+            "s/e.js": {"flaky": true, "env": {"A": "1"}, "extraDenoArgs": ["--x"]},
+        }}"#;
+        let file = Arc::new(read(Path::new("config.jsonc"), text).unwrap());
+        assert_eq!(file.warnings, ["config.jsonc:5: unknown key 'new'"]);
+        let all = Expectations::new(StatusFile::default(), vec![Layer::new(&file, "s")]);
+        let outcomes = ["a", "b", "c", "d", "e", "f"].map(|test| all.outcomes(test).to_string());
+        assert_eq!(outcomes, ["PASS", "SKIP", "FAIL", "SKIP", "PASS, FLAKY", "SKIP"]);
+        assert_eq!(
+            all.why("b", None, false, Outcomes::SKIP).map(|it| (it.line, it.reason)),
+            Some((3, Some("no")))
+        );
+        assert_eq!(all.flags("e", None, false), ["--x"]);
+        assert_eq!(all.settings("e", None, false).described(), ["retries = 2", "env = A=1"]);
+    }
+
+    #[test]
+    fn mistakes_have_their_place() {
+        let deep = "[".repeat(100_000);
+        for (text, line) in
+            [("{\"tests\": {\n\"a\": {\"ignore\": 1}}}", 2), ("{\n\n\"tests\": ]", 3), ("{}", 1), (&deep, 1)]
+        {
+            assert_eq!(read(Path::new("f"), text).unwrap_err().line, line);
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! What all suites of a run in a Node.js checkout share.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_messages::Program;
+
+use super::probe::BinaryFacts;
+use super::runtime::Runtime;
+use super::script::OwnRunner;
+use super::status::{ActiveRule, NodeStatus};
+use super::testcfg::Testcfg;
+use super::tree::{self, TESTCFG};
+use crate::kit::error::OpenError;
+use crate::kit::options::Shell;
+use crate::syntax::read::{read, read_if_there};
+use crate::v8::facts::RunFacts;
+
+/// A checkout with its runtime, opened for one run.
+#[derive(Debug)]
+pub struct NodeCheckout {
+    /// The facts that trees of all kinds have.
+    pub run: Arc<RunFacts>,
+    /// The rules of the tree's own runner.
+    pub own: OwnRunner,
+    /// The binary.
+    pub program: Program,
+    /// How it is started.
+    pub runtime: Runtime,
+    /// What it says about itself.
+    pub facts: BinaryFacts,
+    /// The words before and after each command (`--special-command`).
+    pub around: [Vec<String>; 2],
+    /// `root.status` and the files of all suites: each may have rules for any suite.
+    status: Vec<NodeStatus>,
+}
+
+impl NodeCheckout {
+    /// Reads the status files, and asks the binary about itself.
+    ///
+    /// # Errors
+    /// A broken status file or host file, an invalid option, or a binary that is missing or does not work.
+    pub fn open(run: &Arc<RunFacts>, warnings: &mut Vec<String>) -> Result<Self, OpenError> {
+        let (options, root) = (&run.options, run.root());
+        let program = run.program(run.dialect.shell);
+        let Program::Shell(path) = &program else {
+            let reason = "the built-in shell cannot run Node's tests".into();
+            return Err(OpenError::Option { option: "--shell", value: "builtin".into(), reason });
+        };
+        let binary = PathBuf::from(path.resolve(root));
+        let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
+        if is_own && !options.lists && !binary.exists() {
+            let shown = |(dir, _): &(PathBuf, &str)| {
+                relative(root, &dir.join(run.dialect.shell)).display().to_string()
+            };
+            return Err(OpenError::NoNode { tried: tree::build_dirs(options).iter().map(shown).collect() });
+        }
+        let around =
+            options.node.special_command.as_deref().map(special_command).transpose()?.unwrap_or_default();
+        let runtime = Runtime::choose(options.host.as_deref(), &binary)?;
+        let status = status_files(run)?;
+        let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
+        let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;
+        let version = tree::version(root);
+        if let Some((own, its)) = version.zip(facts.version.as_deref()).filter(|_| runtime.is_node)
+            && its.split('-').next() != Some(&own)
+        {
+            let binary = relative(root, &binary).display();
+            warnings.push(format!(
+                "{binary} is Node {its}, but the tree is Node {own}: tests may fail for that reason"
+            ));
+        }
+        if root.join("src").is_dir() && !root.join("deps").is_dir() {
+            warnings.push(
+                "the tree has no deps/: tests that read files there will fail or skip themselves".into(),
+            );
+        }
+        Ok(Self {
+            run: Arc::clone(run),
+            own: OwnRunner::read(root)?,
+            program,
+            runtime,
+            facts,
+            around,
+            status,
+        })
+    }
+
+    /// Returns the rules that hold in this run.
+    ///
+    /// # Errors
+    /// A definition uses itself.
+    pub fn rules(&self) -> Result<Vec<ActiveRule<'_>>, OpenError> {
+        let (facts, options) = (&self.facts, &self.run.options.node);
+        let switch = |is_on| if is_on { "on" } else { "off" };
+        let is_fips = facts.openssl.as_ref().is_some_and(|version| version.contains("fips"));
+        let variables = [
+            ("mode", self.run.build.mode.label()),
+            ("system", std::env::consts::OS),
+            ("arch", &facts.arch),
+            ("type", options.build_type.as_deref().unwrap_or(if is_fips { "fips" } else { "simple" })),
+            ("asan", switch(if self.own.asan_by_variable { options.has_asan_variable } else { facts.asan })),
+            ("pointer_compression", switch(facts.pointer_compression)),
+        ];
+        Ok(NodeStatus::active(&self.status, &variables)?)
+    }
+}
+
+/// Returns a path relative to the root if it is below it.
+pub fn relative<'a>(root: &Path, path: &'a Path) -> &'a Path {
+    path.strip_prefix(root).unwrap_or(path)
+}
+
+/// Reads the `testcfg.py` in the directory of a suite.
+///
+/// # Errors
+/// Why it cannot be read or is not understood.
+pub fn testcfg(dir: &Path) -> Result<Testcfg, String> {
+    Testcfg::read(&String::from_utf8_lossy(&read(&dir.join(TESTCFG)).map_err(|error| error.to_string())?))
+}
+
+fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
+    let test_root = run.test_root();
+    let of_suite = |suite: String| {
+        let dir = test_root.join(suite);
+        testcfg(&dir).ok().map(|config| dir.join(config.section + ".status"))
+    };
+    let mut files = Vec::new();
+    for path in [test_root.join("root.status")]
+        .into_iter()
+        .chain(tree::suites(&test_root).into_iter().filter_map(of_suite))
+    {
+        if let Some(bytes) =
+            read_if_there(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?
+        {
+            files.push(NodeStatus::read(relative(run.root(), &path), &String::from_utf8_lossy(&bytes))?);
+        }
+    }
+    Ok(files)
+}
+
+/// Asks the binary, if there is one. If it is not started or need not work by itself, an ordinary build is assumed.
+fn ask(
+    run: &RunFacts,
+    binary: &Path,
+    runtime: &Runtime,
+    is_wrapped: bool,
+    warnings: &mut Vec<String>,
+) -> Result<BinaryFacts, OpenError> {
+    let assumed = BinaryFacts::assumed(Some(&run.build.arch));
+    if !binary.is_file() || runtime.eval.is_empty() {
+        return Ok(assumed);
+    }
+    let file = relative(run.root(), binary).to_owned();
+    match BinaryFacts::ask(binary, runtime, &run.options.listings) {
+        Ok(Ok(facts)) => Ok(facts),
+        Ok(Err(reason)) if !run.options.lists && !is_wrapped => {
+            Err(OpenError::Suite { file, reason: format!("cannot ask it for its architecture: {reason}") })
+        }
+        Ok(Err(reason)) | Err(reason) => {
+            let (file, arch) = (file.display(), &assumed.arch);
+            warnings.push(format!("assuming that {file} is an ordinary build for {arch}: {reason}"));
+            Ok(assumed)
+        }
+    }
+}
+
+/// Splits `PREFIX@SUFFIX` (Node 18 `tools/test.py`: `GetSpecialCommandProcessor`).
+fn special_command(value: &str) -> Result<[Vec<String>; 2], OpenError> {
+    let Some(parts) = value.split_once('@') else {
+        let reason = "expected PREFIX@SUFFIX, where @ stands for the test's command".into();
+        return Err(OpenError::Option { option: "--special-command", value: value.into(), reason });
+    };
+    Ok(<[&str; 2]>::from(parts).map(|part| unquote(part).split_whitespace().map(String::from).collect()))
+}
+
+/// Python's `urllib.parse.unquote`.
+fn unquote(text: &str) -> String {
+    let mut pieces = text.split('%');
+    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for piece in pieces {
+        let digits =
+            piece.split_at_checked(2).filter(|(digits, _)| digits.bytes().all(|it| it.is_ascii_hexdigit()));
+        let decoded = digits.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
+        let (first, rest) = decoded.unwrap_or((b'%', piece));
+        bytes.push(first);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_special_command_is_decoded_and_split() {
+        let [before, after] = special_command("nice%20-n 5%40 %é 9%@--x @").unwrap();
+        assert_eq!((before.join("|"), after.join("|")), ("nice|-n|5@|%é|9%".into(), "--x|@".into()));
+        assert!(special_command("nice").is_err());
+    }
+}

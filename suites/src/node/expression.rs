@@ -1,0 +1,276 @@
+//! Conditions and values in Node's status files (Node 24 `tools/test.py`: `ParseCondition`).
+//!
+//! `==` and `!=` bind tightest, then `if`, then `&&`, `||` and `,`, which are equal and group from the left. A value is a
+//! set of words, and `A == B` holds if the sets meet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::syntax::python::Problem;
+
+/// The maximum number of tokens in an expression. It bounds the depth of the tree.
+const MAX_TOKENS: usize = 200;
+/// The maximum number of definitions that one value may expand, so that one that uses itself ends.
+const MAX_EXPANSIONS: u32 = 16;
+
+/// An expression, with the byte offset of its operator or its only word.
+#[derive(Debug)]
+pub struct StatusExpr {
+    at: usize,
+    term: StatusTerm,
+}
+
+#[derive(Debug)]
+enum StatusTerm {
+    Constant(bool),
+    Word(String),
+    Variable(String),
+    Binary(Box<StatusExpr>, &'static str, Box<StatusExpr>),
+}
+
+/// The operators, from those that bind least.
+const LEVELS: [&[&str]; 3] = [&["&&", "||", ","], &["if"], &["==", "!="]];
+
+/// The tokens that are left, last first, each with its byte offset.
+struct StatusTokens<'a> {
+    left: Vec<(usize, &'a str)>,
+    end: usize,
+}
+
+fn is_word(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+impl<'a> StatusTokens<'a> {
+    fn new(text: &'a str, offset: usize) -> Result<Self, Problem> {
+        let (mut left, mut rest) = (Vec::new(), text.trim_start());
+        while let Some(first) = rest.chars().next() {
+            let at = offset + text.len() - rest.len();
+            let length =
+                match ["&&", "||", "==", "!=", "(", ")", "$", ","].iter().find(|it| rest.starts_with(**it)) {
+                    Some(sign) => sign.len(),
+                    None if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
+                    None => return Err(Problem::new(at, format!("unexpected character {first:?}"))),
+                };
+            if left.len() == MAX_TOKENS {
+                return Err(Problem::new(at, "the expression is too long"));
+            }
+            left.push((at, &rest[..length]));
+            rest = rest[length..].trim_start();
+        }
+        left.reverse();
+        Ok(Self { left, end: offset + text.trim_end().len() })
+    }
+
+    fn next(&mut self) -> (usize, &'a str) {
+        self.left.pop().unwrap_or((self.end, ""))
+    }
+
+    fn binary(&mut self, level: usize) -> Result<StatusExpr, Problem> {
+        let Some(operators) = LEVELS.get(level) else { return self.atom() };
+        let mut left = self.binary(level + 1)?;
+        while let Some(operator) =
+            operators.iter().find(|it| self.left.last().is_some_and(|(_, next)| next == *it))
+        {
+            let (at, _) = self.next();
+            let right = self.binary(level + 1)?;
+            left = StatusExpr { at, term: StatusTerm::Binary(Box::new(left), operator, Box::new(right)) };
+        }
+        Ok(left)
+    }
+
+    fn atom(&mut self) -> Result<StatusExpr, Problem> {
+        let (at, token) = self.next();
+        let term = match token {
+            "true" | "false" => StatusTerm::Constant(token == "true"),
+            "$" => match self.next() {
+                (_, name) if name.starts_with(is_word) => StatusTerm::Variable(name.to_lowercase()),
+                (at, _) => return Err(Problem::new(at, "expected the name of a variable")),
+            },
+            "(" => {
+                let inner = self.binary(0)?;
+                return match self.next() {
+                    (_, ")") => Ok(inner),
+                    (at, _) => Err(Problem::new(at, "expected ')'")),
+                };
+            }
+            word if word.starts_with(is_word) => StatusTerm::Word(word.to_lowercase()),
+            _ => return Err(Problem::new(at, "expected a word, a variable or '('")),
+        };
+        Ok(StatusExpr { at, term })
+    }
+}
+
+/// What the names in expressions mean.
+#[derive(Debug, Default)]
+pub struct StatusScope<'a> {
+    /// The values of variables, by name without `$`. Any other variable is the empty set.
+    pub variables: BTreeMap<&'a str, &'a str>,
+    /// The definitions of all files, by name in lower case.
+    pub definitions: BTreeMap<&'a str, &'a StatusExpr>,
+}
+
+impl StatusExpr {
+    /// Parses a condition that begins at the byte `offset` of its file.
+    ///
+    /// # Errors
+    /// A syntax error, or a value where a condition must be.
+    pub fn condition(text: &str, offset: usize) -> Result<Self, Problem> {
+        Self::parse(text, offset, true)
+    }
+
+    /// Parses a value that begins at the byte `offset` of its file.
+    ///
+    /// # Errors
+    /// A syntax error, or a condition where a value must be.
+    pub fn value(text: &str, offset: usize) -> Result<Self, Problem> {
+        Self::parse(text, offset, false)
+    }
+
+    fn parse(text: &str, offset: usize, is_condition: bool) -> Result<Self, Problem> {
+        let mut tokens = StatusTokens::new(text, offset)?;
+        let expression = tokens.binary(0)?;
+        match tokens.next() {
+            (_, "") => expression.check(is_condition).map(|()| expression),
+            (at, token) => Err(Problem::new(at, format!("expected an operator before '{token}'"))),
+        }
+    }
+
+    /// Finds what would raise an exception in Node's runner.
+    fn check(&self, is_condition: bool) -> Result<(), Problem> {
+        match (&self.term, is_condition) {
+            (StatusTerm::Constant(_), true) | (StatusTerm::Word(_) | StatusTerm::Variable(_), false) => {
+                Ok(())
+            }
+            (StatusTerm::Binary(left, "==" | "!=", right), true) => left.check(false).and(right.check(false)),
+            (StatusTerm::Binary(left, "if", right), _) => left.check(is_condition).and(right.check(true)),
+            (StatusTerm::Binary(left, "&&" | "||" | ",", right), _) => {
+                left.check(is_condition).and(right.check(is_condition))
+            }
+            (_, true) => Err(Problem::new(self.at, "expected a condition, such as $system==linux")),
+            (_, false) => Err(Problem::new(self.at, "expected outcomes, such as PASS, FLAKY")),
+        }
+    }
+
+    /// Evaluates a condition.
+    ///
+    /// # Errors
+    /// A definition uses itself.
+    pub fn holds(&self, scope: &StatusScope<'_>) -> Result<bool, Problem> {
+        self.truth(scope, &mut 0).ok_or_else(|| self.endless())
+    }
+
+    /// Evaluates a value.
+    ///
+    /// # Errors
+    /// A definition uses itself.
+    pub fn words(&self, scope: &StatusScope<'_>) -> Result<BTreeSet<String>, Problem> {
+        self.set(scope, &mut 0).ok_or_else(|| self.endless())
+    }
+
+    fn endless(&self) -> Problem {
+        Problem::new(
+            self.at,
+            format!("this uses more than {MAX_EXPANSIONS} definitions, or one that uses itself"),
+        )
+    }
+
+    fn truth(&self, scope: &StatusScope<'_>, expanded: &mut u32) -> Option<bool> {
+        let (left, operator, right) = match &self.term {
+            StatusTerm::Binary(left, operator, right) => (left, *operator, right),
+            term => return Some(matches!(term, StatusTerm::Constant(true))),
+        };
+        Some(match operator {
+            "==" => !left.set(scope, expanded)?.is_disjoint(&right.set(scope, expanded)?),
+            "!=" => left.set(scope, expanded)? != right.set(scope, expanded)?,
+            "&&" => left.truth(scope, expanded)? && right.truth(scope, expanded)?,
+            "if" => false,
+            _ => left.truth(scope, expanded)? || right.truth(scope, expanded)?,
+        })
+    }
+
+    fn set(&self, scope: &StatusScope<'_>, expanded: &mut u32) -> Option<BTreeSet<String>> {
+        Some(match &self.term {
+            StatusTerm::Constant(_) => BTreeSet::new(),
+            StatusTerm::Variable(name) => {
+                scope.variables.get(&**name).map(|it| (*it).to_owned()).into_iter().collect()
+            }
+            StatusTerm::Word(word) => match scope.definitions.get(&**word) {
+                Some(_) if *expanded == MAX_EXPANSIONS => return None,
+                Some(definition) => {
+                    *expanded += 1;
+                    definition.set(scope, expanded)?
+                }
+                None => BTreeSet::from([word.clone()]),
+            },
+            StatusTerm::Binary(left, "if", right) => match right.truth(scope, expanded)? {
+                true => left.set(scope, expanded)?,
+                false => BTreeSet::new(),
+            },
+            StatusTerm::Binary(left, "&&", right) => {
+                &left.set(scope, expanded)? & &right.set(scope, expanded)?
+            }
+            StatusTerm::Binary(left, _, right) => {
+                &left.set(scope, expanded)? | &right.set(scope, expanded)?
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn scope() -> StatusScope<'static> {
+        StatusScope { variables: [("system", "linux"), ("arch", "x64")].into(), ..StatusScope::default() }
+    }
+
+    #[test]
+    fn conditions_compare_sets_and_have_no_precedence_between_and_and_or() {
+        for (text, expected) in [
+            ("$system==LINUX && $arch==x64", true),
+            ("$arch==(arm, x64)", true),
+            ("$arch!=(arm, x64)", true),
+            ("$arch!=x64", false),
+            ("$unknown==x", false),
+            ("true || false && false", false),
+            ("true || (false && false)", true),
+        ] {
+            assert_eq!(StatusExpr::condition(text, 0).unwrap().holds(&scope()), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn values_are_sets_with_conditions_and_definitions() {
+        let (flaky, endless) =
+            (StatusExpr::value("PASS, FLAKY", 0).unwrap(), StatusExpr::value("x", 0).unwrap());
+        let scope = StatusScope { definitions: [("shaky", &flaky), ("x", &endless)].into(), ..scope() };
+        let words =
+            |text| StatusExpr::value(text, 0).unwrap().words(&scope).map(|it| Vec::from_iter(it).join(" "));
+        assert_eq!(words("SLOW, FAIL if $arch==x64, CRASH if $arch==arm").unwrap(), "fail slow");
+        assert_eq!(words("Shaky && PASS").unwrap(), "pass");
+        assert!(words("x").unwrap_err().message.contains("uses itself"));
+    }
+
+    #[test]
+    fn errors_have_their_place() {
+        for (text, at) in
+            [("PASS FAIL", 15), ("PASS,", 15), ("(PASS", 15), ("PASS; FAIL", 14), ("a==b", 11), ("", 10)]
+        {
+            assert_eq!(StatusExpr::value(text, 10).unwrap_err().at, at, "{text}");
+        }
+        assert_eq!(StatusExpr::condition("$a==b && linux", 0).unwrap_err().at, 9);
+        assert!(StatusExpr::value(&"(".repeat(100_000), 0).is_err());
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_an_error_within_it_or_can_be_evaluated(text in r"(a|é|\$|\(|\)|,|&&|==|!=| if |true| ){0,12}") {
+            match StatusExpr::value(&text, 0) {
+                Ok(value) => prop_assert!(value.words(&scope()).is_ok()),
+                Err(problem) => prop_assert!(problem.at <= text.len()),
+            }
+        }
+    }
+}

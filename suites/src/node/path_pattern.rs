@@ -1,0 +1,107 @@
+//! The patterns of status files and of the command line (Node 18 `tools/test.py`: `Pattern`, `SplitPath`).
+
+use flotilla_messages::judge::PythonPattern;
+
+/// A pattern for one component of a test's path: a regular expression of Python in which `*` stands for `.*`.
+#[derive(Debug)]
+pub struct ComponentPattern {
+    /// The text that every match begins with.
+    start: String,
+    /// `None` if the pattern is that text alone, as most are.
+    regex: Option<PythonPattern>,
+    /// Whether it is `*`.
+    is_any: bool,
+}
+
+impl ComponentPattern {
+    fn new(text: &str) -> Result<Self, String> {
+        let Some(special) = text.find(|c: char| !(c.is_alphanumeric() || c == '-' || c == '_')) else {
+            return Ok(Self { start: text.into(), regex: None, is_any: false });
+        };
+        let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))?;
+        // After other characters, what came before may be optional.
+        let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
+        Ok(Self {
+            start: if is_fixed { text[..special].into() } else { String::new() },
+            regex: Some(regex),
+            is_any: text == "*",
+        })
+    }
+
+    /// Whether it matches a component. A match that takes too long to find does not count.
+    pub fn matches(&self, component: &str) -> bool {
+        match &self.regex {
+            None => component == self.start,
+            Some(regex) => component.starts_with(&self.start) && regex.matches(component) == Some(true),
+        }
+    }
+}
+
+/// Patterns for the first components of a path: the suite, then directories and the name.
+#[derive(Debug)]
+pub struct PathPattern(Vec<ComponentPattern>);
+
+impl PathPattern {
+    /// Splits a text at its slashes.
+    ///
+    /// # Errors
+    /// What Python would object to in one of the components.
+    pub fn new(text: &str) -> Result<Self, String> {
+        let components = text.split('/').map(str::trim).filter(|component| !component.is_empty());
+        components.map(ComponentPattern::new).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Whether it can match tests of this suite.
+    pub fn matches_suite(&self, suite: &str) -> bool {
+        self.0.first().is_none_or(|first| first.matches(suite))
+    }
+
+    /// Whether it matches a name within a suite that it matches. A shorter pattern matches everything below it.
+    pub fn matches_name(&self, name: &str) -> bool {
+        let mut components = name.split('/');
+        self.0.iter().skip(1).all(|pattern| components.next().is_some_and(|it| pattern.matches(it)))
+    }
+
+    /// Whether it matches every name.
+    pub fn takes_whole_suites(&self) -> bool {
+        self.0.len() < 2 || self.0.len() == 2 && self.0[1].is_any
+    }
+
+    /// Returns a text that every matching name begins with.
+    pub fn start_of_name(&self) -> &str {
+        self.0.get(1).map_or("", |pattern| &pattern.start)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, path: &str) -> bool {
+        let (pattern, (suite, name)) = (PathPattern::new(pattern).unwrap(), path.split_once('/').unwrap());
+        pattern.matches_suite(suite)
+            && name.starts_with(pattern.start_of_name())
+            && pattern.matches_name(name)
+    }
+
+    #[test]
+    fn components_are_regular_expressions_and_a_shorter_pattern_matches_all_below_it() {
+        for (pattern, path) in [
+            ("addons/x", "addons/x/test"),
+            ("*/test*-fs-*", "parallel/test-fs-read"),
+            ("p/a.c", "p/abc"),
+            ("p/ab?c", "p/ac"),
+            ("p/(a|b)-[0-9]", "p/b-3"),
+            ("p/a.|b", "p/b"),
+            ("p/test-(?!fs)*", "p/test-net"),
+        ] {
+            assert!(matches(pattern, path), "{pattern} {path}");
+        }
+        for (pattern, path) in
+            [("p/a", "p/ab"), ("p/a/b", "p/a"), ("q", "p/a"), ("p/test-(?!fs)*", "p/test-fs")]
+        {
+            assert!(!matches(pattern, path), "{pattern} {path}");
+        }
+        assert!(PathPattern::new("p/(a").is_err());
+    }
+}

@@ -1,0 +1,95 @@
+//! One of Node's suites, opened for a run.
+
+use std::fs;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_messages::Program;
+
+use super::checkout::NodeCheckout;
+use super::test_files::NodeTest;
+use super::testcfg::{SuiteClass, Testcfg};
+use crate::kind::{Bound, Engine, Needs, TestKey, VariantChoice};
+use crate::kit::place::Place;
+
+/// One of Node's suites.
+#[derive(Debug)]
+pub struct NodeSuite {
+    /// What all suites share.
+    pub checkout: Arc<NodeCheckout>,
+    /// The suite's name.
+    pub name: String,
+    /// Its directory.
+    pub dir: Place,
+    /// What its `testcfg.py` says.
+    pub config: Testcfg,
+    /// Its tests; a [`TestKey`] is an index into them.
+    pub tests: Vec<NodeTest>,
+    /// Whether only one of them may run at a time.
+    pub serial: bool,
+    /// There is only the default variant.
+    pub variants: VariantChoice,
+}
+
+impl NodeSuite {
+    /// Returns the test with this key.
+    pub fn test(&self, key: TestKey) -> Option<&NodeTest> {
+        self.tests.get(usize::try_from(key.0).ok()?)
+    }
+
+    /// Whether its tests talk to other machines.
+    pub fn needs_network(&self) -> bool {
+        self.config.section == "internet"
+    }
+
+    /// Returns what another machine needs: tests read files all over the tree, but for V8's sources and the build.
+    ///
+    /// # Errors
+    /// The tests can run only on this machine.
+    pub fn inputs(&self) -> Result<Needs, Bound> {
+        let NodeCheckout { run, program, around, .. } = &*self.checkout;
+        let root = run.root();
+        if !around[0].is_empty() {
+            return Err(Bound::SpecialCommand);
+        }
+        if self.needs_network() {
+            return Err(Bound::Network(self.name.clone()));
+        }
+        let own = self.dir.path().strip_prefix(root).map_err(|_| Bound::Suite(self.name.clone()))?;
+        let below = |dir: &'static str| {
+            let entries = fs::read_dir(root.join(dir)).into_iter().flatten().flatten();
+            let names = entries.filter(|it| !it.path().is_symlink()).map(|entry| entry.file_name());
+            names
+                .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
+                .map(move |it| Path::new(dir).join(it))
+        };
+        let is_wanted = |path: &PathBuf| {
+            !["deps", "deps/v8", "out"].iter().any(|it| path == Path::new(it))
+                && !run.options.outdir.starts_with(path)
+        };
+        let paths = below("").chain(below("deps")).filter(is_wanted).chain([own.to_owned()]).collect();
+        let engines = vec![Engine { program: program.clone(), probe: Some("--version") }];
+        Ok(Needs { paths, engines, native: self.config.class == SuiteClass::Addon, rest: false })
+    }
+}
+
+/// Whether the tests of a kind of suite must run one at a time.
+pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
+    match class {
+        SuiteClass::Parallel | SuiteClass::Message | SuiteClass::Terminal => false,
+        SuiteClass::Simple | SuiteClass::Abort | SuiteClass::WasmAllocation => true,
+        SuiteClass::Addon => !checkout.own.parallel_addons,
+        SuiteClass::SingleExecutable => !has_room_for_copies(checkout).unwrap_or(false),
+    }
+}
+
+/// Whether the disk of temporary files holds three copies of the binary for each processor (Node 22 `sea/testcfg.py`).
+fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Option<bool> {
+    let Program::Shell(binary) = program else { return None };
+    let size = fs::metadata(binary.resolve(run.root())).ok()?.len();
+    let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as u64;
+    let disk =
+        rustix::fs::statvfs(run.options.node.temp_dir.clone().unwrap_or_else(std::env::temp_dir)).ok()?;
+    Some(size.saturating_mul(processors * 3) <= disk.f_bavail.saturating_mul(disk.f_frsize))
+}

@@ -1,0 +1,170 @@
+//! The kinds of Node's suites. A `testcfg.py` is read, not executed.
+
+use flotilla_messages::hash::hash;
+
+/// The kinds of suites, by the classes of Node's runner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SuiteClass {
+    /// Files `test-*.js` and `test-*.mjs`, which may run side by side.
+    Parallel,
+    /// The same files, one at a time.
+    Simple,
+    /// As `Simple`, without core files.
+    Abort,
+    /// As `Simple`, with 5 GiB of address space.
+    WasmAllocation,
+    /// `Parallel` if the disk has room for copies of the binary, else `Simple`.
+    SingleExecutable,
+    /// Files `*/*.js` beside native addons.
+    Addon,
+    /// All scripts, each with its expected output.
+    Message,
+    /// As `Message`, in a terminal.
+    Terminal,
+}
+
+/// What a `testcfg.py` says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Testcfg {
+    /// The kind of the suite.
+    pub class: SuiteClass,
+    /// The name of its status file without the extension. It also decides on the factor for time limits.
+    pub section: String,
+    /// Whether its tests must fail.
+    pub negative: bool,
+    /// For suites with expected output: whether `// Env:` counts.
+    pub reads_env: bool,
+    /// False for a program that looks like a known one, but differs from all known versions of it.
+    pub is_exact: bool,
+}
+
+/// The files that are programs: the kind, its last line, and the hashes of its [`code`] in Node 18 to 25.
+const PROGRAMS: [(SuiteClass, &str, &[u64]); 3] = [
+    (
+        SuiteClass::Message,
+        "return MessageTestConfiguration(context, root, 'message')",
+        &[0x8185_ef70_dbda_457d, 0xafb4_3c3c_6509_8564],
+    ),
+    (
+        SuiteClass::Terminal,
+        "return TTYTestConfiguration(context, root, 'pseudo-tty')",
+        &[0x1fe1_8a75_1e77_11f0, 0x35d6_783b_2855_d491],
+    ),
+    (
+        SuiteClass::SingleExecutable,
+        "return testpy.ParallelTestConfiguration(context, root, 'sea')",
+        &[0x7622_2ee2_325d_fd47],
+    ),
+];
+const SEARCH_PATH: &str = "sys.path.append(os.path.join(os.path.dirname(__file__), '..'))";
+const FUNCTION: &str = "def GetConfiguration(context, root):";
+
+impl Testcfg {
+    /// Reads the text of a `testcfg.py`.
+    ///
+    /// # Errors
+    /// What is not understood.
+    pub fn read(text: &str) -> Result<Self, String> {
+        let lines = code(text);
+        Self::of_six_lines(&lines).or_else(|line| {
+            Self::of_program(&lines).ok_or_else(|| match line {
+                Some(line) => format!("`{line}` is not understood"),
+                None => "it names no kind of suite".into(),
+            })
+        })
+    }
+
+    /// Reads the usual form. The error is the first line that differs from it.
+    fn of_six_lines<'a>(lines: &'a [String]) -> Result<Self, Option<&'a str>> {
+        let is_module = |name: &str| ["sys", "os", "copy", "testpy"].contains(&name.trim());
+        let is_import =
+            |line: &str| line.strip_prefix("import ").is_some_and(|names| names.split(',').all(is_module));
+        let rest =
+            lines.iter().map(String::as_str).skip_while(|line| is_import(line) || *line == SEARCH_PATH);
+        let (context, last, more) = match &rest.collect::<Vec<_>>()[..] {
+            &[
+                FUNCTION,
+                "myContext = copy.copy(context)",
+                "myContext.expect_fail = 1",
+                last,
+                ref more @ ..,
+            ] => ("myContext", last, more.first().copied()),
+            &[FUNCTION, last, ref more @ ..] => ("context", last, more.first().copied()),
+            &[] | &[FUNCTION] => return Err(None),
+            &[other, ..] => return Err(Some(other)),
+        };
+        let call = last.strip_prefix("return testpy.").and_then(|call| call.strip_suffix("')"));
+        let parts = call.and_then(|call| call.split_once(&format!("TestConfiguration({context}, root, '")));
+        let (class, section) =
+            parts.filter(|(_, section)| !section.contains(['\'', '/'])).ok_or(Some(last))?;
+        let class = match class {
+            "Parallel" => SuiteClass::Parallel,
+            "Simple" => SuiteClass::Simple,
+            "Abort" => SuiteClass::Abort,
+            "WasmAllocation" => SuiteClass::WasmAllocation,
+            "Addon" => SuiteClass::Addon,
+            _ => return Err(Some(last)),
+        };
+        let negative = context != "context";
+        let read = Self { class, section: section.into(), negative, reads_env: false, is_exact: true };
+        more.map_or(Ok(read), |line| Err(Some(line)))
+    }
+
+    fn of_program(lines: &[String]) -> Option<Self> {
+        let (class, last, hashes) =
+            PROGRAMS.iter().find(|(_, last, _)| lines.last().is_some_and(|it| it == last))?;
+        Some(Self {
+            class: *class,
+            section: last.split('\'').nth(1)?.into(),
+            negative: false,
+            reads_env: lines.iter().any(|line| line.starts_with("ENV_PATTERN")),
+            is_exact: hashes.contains(&hash(&lines.join("\n"))),
+        })
+    }
+}
+
+/// Returns the lines without comments, indentation and blank lines, and with one kind of quotes.
+fn code(text: &str) -> Vec<String> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(|line| line.replace('"', "'")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(body: &str) -> Result<(SuiteClass, String, bool), String> {
+        let text = format!("import sys, os\n{SEARCH_PATH}\nimport testpy\n\n# why\n{FUNCTION}\n  {body}\n");
+        Testcfg::read(&text).map(|read| (read.class, read.section, read.negative))
+    }
+
+    #[test]
+    fn the_six_lines_name_the_kind_and_the_section() {
+        let abort = read("return testpy.AbortTestConfiguration(context, root, \"x\")");
+        assert_eq!(abort, Ok((SuiteClass::Abort, "x".into(), false)));
+        let known_issues = "myContext = copy.copy(context)\n  myContext.expect_fail = 1\n  \
+                            return testpy.SimpleTestConfiguration(myContext, root, 'k')";
+        assert_eq!(read(known_issues), Ok((SuiteClass::Simple, "k".into(), true)));
+    }
+
+    #[test]
+    fn anything_else_is_refused_with_its_line() {
+        let known = "return testpy.SimpleTestConfiguration(context, root, 'x')";
+        for (body, line) in [
+            ("return testpy.NewTestConfiguration(context, root, 'x')", "NewTest"),
+            ("return testpy.SimpleTestConfiguration(context, root, 'x', ['--a'])", "--a"),
+            ("return testpy.SimpleTestConfiguration(context, root, 'x', 'y')", "'y'"),
+            (&format!("context.timeout = 1\n{known}"), "timeout"),
+            (&format!("{known}\nos.remove('a')"), "remove"),
+        ] {
+            assert!(read(body).unwrap_err().contains(line), "{body}");
+        }
+        assert_eq!(Testcfg::read(""), Err("it names no kind of suite".into()));
+    }
+
+    #[test]
+    fn a_changed_program_is_known_by_its_last_line_but_is_not_exact() {
+        let read = Testcfg::read(&format!("ENV_PATTERN = 1\n{FUNCTION}\n  {}\n", PROGRAMS[0].1)).unwrap();
+        assert_eq!((read.class, read.reads_env, read.is_exact), (SuiteClass::Message, true, false));
+    }
+}
