@@ -5,12 +5,14 @@
     benches/node.py TREE xargs                 parallel: runner against `xargs -P2`
     benches/node.py TREE isolate               sequential: ten runs with --isolate-network against one without
     benches/node.py TREE twice [SUITE...]      two runs of the tree at once, against one alone
+    benches/node.py TREE peers [SUITE...]      on three peers, each in a network namespace, against this machine
 
 The binary is TREE/out/Release/node. Everything runs with -j2 in a new network namespace that has only a loopback interface,
 which needs root; with --user, the runners then run as that user, who must own the tree. `runner` starts without a history.
 """
 
 import argparse
+import contextlib
 import json
 import os
 import re
@@ -71,7 +73,7 @@ class Run:
 
 
 def runner(*words):
-    return Run([args.runner, "--no-config", "--no-history", "--no-network", "-j2", "--logfile=%TAP", *words])
+    return Run([args.runner, "--no-config", "--no-history", "-j2", "--logfile=%TAP", *words])
 
 
 def differences(one, other):
@@ -86,7 +88,9 @@ def verdicts():
     ours = runner(*args.suites).wait().describe("runner")
     theirs = Run(["python3", "-B", "tools/test.py", "-j2", "-p", "tap", "--logfile=%TAP", *args.suites])
     theirs.wait().describe("test.py")
-    print(f"{differences(ours, theirs)} different; wall time {ours.seconds / theirs.seconds:.3f} of test.py's")
+    different = differences(ours, theirs)
+    print(f"{different} different; wall time {ours.seconds / theirs.seconds:.3f} of test.py's")
+    sys.exit(1 if different or ours.left else 0)
 
 
 def xargs():
@@ -119,9 +123,43 @@ def twice():
     print(f"{sum(differences(run, alone) for run in both)} different")
 
 
+def peers():
+    def output(*words):
+        return subprocess.check_output(list(map(str, words)), text=True).strip()
+
+    def peerd(home, *words, inside=()):
+        return output(*inside, Path(args.runner).with_name("peerd"), "--home", home, *words)
+
+    def key(home):
+        return home / "trusted" / f"{peerd(home, 'fingerprint')}.pem"
+
+    here = runner(*args.suites).wait().describe("this machine")
+    with contextlib.ExitStack() as stack:
+        homes = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        homes.chmod(0o755)
+        own, words = homes / "own", []
+        peerd(own, "setup")
+        for number in range(3):
+            holder = subprocess.Popen(["unshare", "-n", "sh", "-c", "echo; exec sleep infinity"], stdout=subprocess.PIPE)
+            stack.callback(holder.kill)
+            holder.stdout.readline()
+            inside, home, net = ["nsenter", "-n", "-t", holder.pid], homes / str(number), f"10.9.{number}"
+            output("ip", "link", "add", f"p{number}", "type", "veth", "peer", "name", "eth", "netns", holder.pid)
+            output("sh", "-c", f"ip addr add {net}.1/24 dev p{number} && ip link set p{number} up")
+            output(*inside, "sh", "-c", f"ip addr add {net}.2/24 dev eth && ip link set eth up && ip link set lo up")
+            peerd(home, "setup")
+            peerd(home, "approve", key(own))
+            peerd(own, "approve", key(home))
+            peerd(home, "start", "--allow-root", "--set", "work.jobs=1", "--set", f"work.address={net}.2:7000", inside=inside)
+            stack.callback(peerd, home, "stop", inside=inside)
+            words += ["--peer", f"{net}.2:7000"]
+        there = runner("--home", own, "--local-jobs=0", *words, *args.suites).wait().describe("peers")
+    print(f"{differences(there, here)} different")
+
+
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("tree", type=lambda path: Path(path).resolve())
-parser.add_argument("what", choices=["verdicts", "xargs", "isolate", "twice"])
+parser.add_argument("what", choices=["verdicts", "xargs", "isolate", "twice", "peers"])
 parser.add_argument("suites", nargs="*")
 parser.add_argument("--user", type=int, metavar="UID")
 parser.add_argument("--runner", type=os.path.abspath, default=Path(__file__).resolve().parent.parent / "target/release/runner")

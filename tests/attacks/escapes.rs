@@ -39,8 +39,9 @@ fn sockets_of_the_machine_are_out_of_reach() {
         (format!("unix @{agent}"), [ECONNREFUSED, EPERM]),
         (format!("tcp {}", tcp.local_addr().unwrap().port()), [ECONNREFUSED, EPERM]),
         (format!("udp {}", udp.local_addr().unwrap().port()), ["ok", EPERM]),
-        // Netlink.
-        ("socket 16".into(), [EPERM; 2]),
+        // Netlink: NETLINK_ROUTE shows the job's own interfaces; NETLINK_NETFILTER is refused.
+        ("netlink 0".into(), ["ok", EPERM]),
+        ("netlink 12".into(), [EPERM; 2]),
     ];
     on_both(|_| attacks.clone());
     udp.set_nonblocking(true).unwrap();

@@ -88,6 +88,21 @@ fn a_test_that_ignores_sigterm_ends_at_its_limit_and_nothing_is_left() {
     assert_eq!(tree.processes(), [0; 0]);
 }
 
+/// parallel/test-cluster-primary-error timed out, because the runner adopted its workers and did not reap them.
+#[test]
+fn an_orphan_that_has_ended_is_gone_while_its_test_still_runs() {
+    let script =
+        "pid=$(sh -c 'sleep 0.05 >/dev/null & echo $!'); while [ -e /proc/$pid ]; do sleep 0.01; done";
+    ended(&Fixture::node(&[("parallel/test-a.js", script)]).run(&["-t30"]), 0, &["1 passed"]);
+}
+
+/// parallel/test-net-connect-options-fd failed, because the path of its socket was too long.
+#[test]
+fn the_directory_of_a_test_has_a_short_path() {
+    let tree = Fixture::node(&[("parallel/test-a.js", "test ${#NODE_TEST_DIR} -le 20")]);
+    ended(&tree.run(&["--temp-dir=/tmp"]), 0, &["1 passed"]);
+}
+
 #[test]
 fn abort_on_timeout_sends_sigabrt() {
     let tree = Fixture::node(&[("parallel/test-a.js", "ulimit -c 0; exec sleep 600")]);

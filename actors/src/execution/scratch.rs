@@ -12,7 +12,8 @@ use crate::execution::marker::RunId;
 
 /// Returns a run's directory. The reaper of the run finds it by the same name. `parent` replaces the system's directory.
 pub fn of(run: &RunId, parent: Option<&Path>) -> PathBuf {
-    parent.map_or_else(std::env::temp_dir, Path::to_owned).join(format!("flotilla-{run}"))
+    // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
+    parent.map_or_else(std::env::temp_dir, Path::to_owned).join(format!("flo-{:.8}", run.to_string()))
 }
 
 /// Creates a directory that only this user can enter, unless it exists.

@@ -76,7 +76,7 @@ pub fn host_setup(
         jobs,
         root: place.root.clone().into(),
         // Removed together with the job's other temporary files.
-        scratch: place.tmp.join("compiled").into(),
+        scratch: place.tmp.join("flo").into(),
         env,
         builtin: settings.builtin.clone(),
         output_cap: usize::try_from(packet.output_cap.min(MOST_OUTPUT)).unwrap_or(usize::MAX),

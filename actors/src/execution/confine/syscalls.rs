@@ -147,9 +147,20 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
         // Abstract sockets belong to the network namespace.
         JobNetwork::Host => (full && scoped, true),
     };
-    let families = [(libc::AF_UNIX, unix), (libc::AF_INET, internet), (libc::AF_INET6, internet)];
+    // getifaddrs(3) needs it, and so Node's `os.networkInterfaces()`. Without capabilities it only reads.
+    let routes = full && internet;
+    let families = [
+        (libc::AF_UNIX, unix),
+        (libc::AF_INET, internet),
+        (libc::AF_INET6, internet),
+        (libc::AF_NETLINK, routes),
+    ];
     let others = families.into_iter().filter(|(_, allowed)| *allowed).map(|(family, _)| (0, Ne, family));
-    calls.insert(libc::SYS_socket, if unix || internet { vec![when(others)?] } else { Vec::new() });
+    let other_netlink = when([(0, Eq, libc::AF_NETLINK), (2, Ne, libc::NETLINK_ROUTE)])?;
+    calls.insert(
+        libc::SYS_socket,
+        if unix || internet { vec![when(others)?, other_netlink] } else { Vec::new() },
+    );
     let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
     if !unix {
         // One end of a pair for datagrams can send to any address.

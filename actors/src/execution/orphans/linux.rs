@@ -109,6 +109,16 @@ impl Orphans {
         }
     }
 
+    /// Reaps the orphans that have ended, as init would: a test that waits for the end of one takes a zombie for alive.
+    pub fn reap_ended(&self) {
+        // If another thread is scanning, it does the same.
+        let Ok(mut settled) = self.settled.try_lock() else { return };
+        let all = list(&self.children).unwrap_or_default();
+        if pids(&all).filter(|pid| !self.spared.contains(pid) && reap(*pid)).count() > 0 {
+            settled.list.clear();
+        }
+    }
+
     /// Ends the orphans of leases that are over. Costs one system call when there are none.
     pub fn test_ended(&self, lease: LeaseId, is_over: &dyn Fn(LeaseId) -> bool) {
         let mut settled = match self.settled.try_lock() {

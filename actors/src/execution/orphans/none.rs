@@ -26,6 +26,9 @@ impl Orphans {
     /// Does nothing: no orphan is ever seen.
     pub fn test_ended(&self, _: LeaseId, _: &dyn Fn(LeaseId) -> bool) {}
 
+    /// Does nothing: no orphan is ever seen.
+    pub fn reap_ended(&self) {}
+
     /// Reports that nothing is left, as far as this system can tell.
     pub fn end_all(&self) -> bool {
         true

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::{Captured, Exit, LeftBehind, Memory, Output};
+use flotilla_messages::{Captured, Exit, Memory, Output};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
@@ -23,6 +23,8 @@ use super::portable::WaitThread;
 use super::spawn;
 use super::stop_signal::{StopSignal, StopStage};
 use super::streams::Starter;
+use crate::execution::executor::LeaseId;
+use crate::execution::orphans::Orphans;
 
 /// The time from SIGTERM to SIGKILL when a process is stopped.
 const GRACE: Duration = Duration::from_secs(1);
@@ -132,11 +134,9 @@ impl Worker {
             Some(watch) => watch,
             None => best_watch().map_err(unusable)?,
         };
-        let left_behind =
-            || launch.orphans.map(|(orphans, lease)| orphans.left_by(lease)).unwrap_or_default();
-        let result = self.supervise(&mut command, &mut *watch, limits, long, stop_signal, &left_behind);
+        let result = self.supervise(&mut command, &mut *watch, limits, long, stop_signal, launch.orphans);
         match result {
-            Ok(Supervised::Ended(ended)) => {
+            Ok(Supervised::Ended(ended, None)) => {
                 self.watch = Some(watch);
                 Ok(ended)
             }
@@ -144,7 +144,7 @@ impl Worker {
                 self.watch = Some(watch);
                 Ok(never_started())
             }
-            Ok(Supervised::LeftAlone(ended, child)) => {
+            Ok(Supervised::Ended(ended, Some(child))) => {
                 log::warn!("process {child} of {} does not die: left to itself", program.display());
                 self.lingering.push(child);
                 Ok(ended)
@@ -167,7 +167,7 @@ impl Worker {
         limits: Limits,
         [long_out, long_err]: [LongReader<'_>; 2],
         stop_signal: &StopSignal,
-        left_behind: &dyn Fn() -> Vec<LeftBehind>,
+        orphans: Option<(&Orphans, LeaseId)>,
     ) -> Result<Supervised, RunFault> {
         let Some(Spawned { child, out, err, begun, started }) = self.start(command, stop_signal)? else {
             return Ok(Supervised::Stopped);
@@ -201,6 +201,9 @@ impl Worker {
                 }
                 let printed = ready.streams.contains(&true);
                 meter.read_if_due(clock.now(), printed, &mut self.buffer);
+                if let Some((orphans, _)) = orphans.filter(|_| look == Some(Duration::ZERO)) {
+                    orphans.reap_ended();
+                }
                 if matches!(phase, Phase::Running { .. }) && suspension.is_found(now, clock) {
                     leader.signal(Signal::KILL);
                     phase = Phase::Killed { until: now + PATIENCE };
@@ -232,7 +235,8 @@ impl Worker {
             command.close_write_ends();
             stopped |= read_until(until, stop_signal, &mut streams, &mut self.buffer);
         }
-        let left_behind = if ended && !timed_out && !stopped { left_behind() } else { Vec::new() };
+        let of_test = orphans.filter(|_| ended && !timed_out && !stopped);
+        let left_behind = of_test.map(|(orphans, lease)| orphans.left_by(lease)).unwrap_or_default();
         leader.kill_group();
         let exit = if ended {
             drain(watch.descriptor().map_err(RunFault::Follow)?, stop_signal, &mut streams, &mut self.buffer);
@@ -252,11 +256,7 @@ impl Worker {
             left_behind,
             started: Some(started),
         };
-        let result = Ended { output, stopped, suspended: suspension.reason() };
-        Ok(match leader.take() {
-            Some(child) => Supervised::LeftAlone(result, child),
-            None => Supervised::Ended(result),
-        })
+        Ok(Supervised::Ended(Ended { output, stopped, suspended: suspension.reason() }, leader.take()))
     }
 
     /// Starts the process with its streams connected; `None` if the run was stopped before that was possible.
@@ -292,9 +292,8 @@ struct Spawned {
 
 /// The result of supervising a process.
 enum Supervised {
-    Ended(Ended),
-    /// The process survived SIGKILL for longer than `PATIENCE`.
-    LeftAlone(Ended, Pid),
+    /// With the process, if it survived SIGKILL for longer than `PATIENCE`.
+    Ended(Ended, Option<Pid>),
     /// The run was stopped before the process could be started.
     Stopped,
 }

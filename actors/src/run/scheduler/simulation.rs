@@ -142,6 +142,10 @@ struct World {
     given_up: u64,
 }
 
+fn is_serial(test: CaseId) -> bool {
+    test.0.is_multiple_of(5)
+}
+
 impl World {
     fn new(confirm: ConfirmFailures, reruns: Reruns, limit: FailureLimit) -> Self {
         let mut world = Self {
@@ -267,6 +271,8 @@ impl World {
         assert!(executor.has.len() <= executor.credit, "more leases than credit");
         let heavy = executor.has.iter().filter(|lease| self.heavy.contains(&lease.test)).count();
         assert!(heavy <= executor.max_heavy, "too many heavy tests at once");
+        assert!(executor.has.iter().filter(|lease| is_serial(lease.test)).count() <= 1, "two serial tests");
+        assert!(executor.has.len() == 1 || !executor.has.iter().any(|lease| lease.alone), "it is not alone");
         let mut busy = BTreeSet::new();
         for lease in self.executors.values().flat_map(|executor| &executor.has) {
             let group = self.groups.get(&lease.test);
@@ -310,7 +316,7 @@ impl World {
                     self.known += 1;
                     let id = CaseId(self.known * 3);
                     self.groups.extend(group.map(|group| (id, group)));
-                    entries.push(Entry { id, slow, heavy, serial: false, group, history_key: 0 });
+                    entries.push(Entry { id, slow, heavy, serial: is_serial(id), group, history_key: 0 });
                 }
                 self.heavy.extend(entries.iter().filter(|entry| entry.heavy).map(|entry| entry.id));
                 self.handle(Input::Found(entries));

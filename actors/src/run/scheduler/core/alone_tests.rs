@@ -65,7 +65,7 @@ impl World {
                 Effect::Assign { executor, leases } => {
                     for lease in leases {
                         self.running.push((executor, lease));
-                        let name = fake::case(lease.test, &[]).name;
+                        let name = fake::case(lease.test, &["true"]).name;
                         let started =
                             ExecutorEventKind::Started { lease: lease.id, name, timeout: Duration::MAX };
                         self.handle(Input::from_executor(executor, started));
@@ -96,7 +96,7 @@ impl World {
             left_behind: Vec::new(),
             started: None,
         };
-        let judged = Judged::of(fake::case(lease.test, &[]), output, Judgement { outcome, why: None });
+        let judged = Judged::of(fake::case(lease.test, &["true"]), output, Judgement { outcome, why: None });
         let ending = LeaseResult::Judged(Box::new(judged));
         self.handle(Input::from_executor(executor, ExecutorEventKind::Finished { lease: lease.id, ending }));
     }

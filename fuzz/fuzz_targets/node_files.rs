@@ -1,0 +1,25 @@
+//! Feeds any text to the readers of Node's status files and host files, and of Deno's list of tests: they must accept or
+//! reject it, and accepted rules must be usable.
+
+#![no_main]
+
+use std::path::Path;
+
+use flotilla_suites::expectations::deno;
+use flotilla_suites::{NodeStatus, Runtime};
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|bytes: &[u8]| {
+    let (path, text) = (Path::new("fuzz"), String::from_utf8_lossy(bytes));
+    let _ = Runtime::parse("fuzz", &text);
+    let _ = deno::read(path, &format!("{{\"tests\": {{\"a\": {text}}}}}"));
+    match NodeStatus::read(path, &text) {
+        Ok(file) => {
+            for active in NodeStatus::active(&[file], &[("arch", "x64")]).unwrap_or_default() {
+                let (pattern, name) = (&active.rule.pattern, "test-fs-read");
+                assert!(!pattern.matches_name(name) || name.starts_with(pattern.start_of_name()));
+            }
+        }
+        Err(problem) => assert!(problem.line >= 1 && problem.column >= 1),
+    }
+});
