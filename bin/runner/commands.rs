@@ -14,7 +14,7 @@ use crate::runner::{diff, history_command, runs, why};
 
 /// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns. `--help` has every option.
 pub const BRIEF: &str = "\
-Runs a JavaScript engine's test suites: V8's, test262 and your own.
+Runs a JavaScript engine's test suites: V8's, Node's, test262 and your own.
 
 Usage: runner [OPTIONS] [TESTS]...           run tests [default: all]
        runner why|runs|history|diff ...      other commands, see runner help

@@ -191,7 +191,7 @@ pub fn isolates_serial(settings: &Settings, program: &Path) -> bool {
         false => check_isolation(program.as_os_str()),
     };
     let warn = |reason: &String| {
-        notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}")
+        notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");
     };
     possible.inspect_err(warn).is_ok()
 }

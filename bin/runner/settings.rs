@@ -16,8 +16,8 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(rename_all = "kebab-case", deny_unknown_fields, default, expecting = "a table")]
     pub struct Settings {
-        /// Build directory: DIR or DIR/build contains v8_build_config.json. Separate several with commas [default:
-        /// out].
+        /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or DIR/Release contains
+        /// node. Separate several with commas [default: out].
         [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub outdir: Option<PathBuf>,
@@ -122,7 +122,7 @@ options! {
         [harmless] #[arg(long, value_name = "N", help_heading = "Execution")]
         pub max_heavy_tests: Option<NonZeroUsize>,
 
-        /// Stop the run after N unexpected outcomes; 0 means never [default: 100].
+        /// Stop the run after N unexpected outcomes; 0 means never [default: 100; never for test262 and Node.js].
         [harmless] #[arg(long, value_name = "N", help_heading = "Execution")]
         pub exit_after_n_failures: Option<u64>,
 
@@ -332,7 +332,7 @@ options! {
         pub abort_on_timeout: bool,
 
         /// Value of $type in status files [default: fips or simple, as the binary says].
-        [harmless] #[arg(long, value_name = "TYPE", alias = "type", help_heading = "Node.js")]
+        [harmless] #[arg(long, value_name = "TYPE", visible_alias = "type", help_heading = "Node.js")]
         pub build_type: Option<String>,
 
         /// Directory below which tests get their temporary files [default: NODE_TEST_DIR, else TMPDIR].

@@ -46,6 +46,7 @@ static long sockets(const char *name, const char *text) {
   if (*text == '@') un.sun_path[0] = 0;
   socklen_t length = offsetof(struct sockaddr_un, sun_path) + strlen(text);
   int pair[2];
+  if (IS("socket")) return socket(atoi(text), SOCK_DGRAM, 0);
   if (IS("netlink")) return socket(AF_NETLINK, SOCK_DGRAM, atoi(text));
   if (IS("unix")) return connect(TRY(socket(AF_UNIX, SOCK_STREAM, 0)), (void *)&un, length);
   if (IS("tcp")) return connect(TRY(socket(AF_INET, SOCK_STREAM, 0)), (void *)&ip, sizeof ip);

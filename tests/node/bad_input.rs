@@ -69,7 +69,8 @@ fn a_missing_binary_is_named_with_the_paths_that_were_tried_but_tests_are_listed
     let tree = tree();
     fs::rename(tree.path("out/Release"), tree.path("elsewhere")).unwrap();
     ended(&tree.run(&[]), 5, &["looked for out/Release/node, out/Debug/node"]);
-    ended(&tree.run(&["--arch=arm", "-mdebug"]), 5, &["looked for out/arm.debug/node, out/Debug/node"]);
+    ended(&tree.run(&["--arch=arm", "-mdebug"]), 5, &["looked for out/arm.debug/node"]);
+    assert!(!tree.path("out/arm.debug").exists(), "the record of that run created it");
     ended(&tree.run(&["--shell=builtin"]), 2, &["the built-in shell cannot run Node's tests"]);
     assert_eq!(names(&tree, &[]), "parallel/test-a");
     fs::rename(tree.path("elsewhere"), tree.path("out/Debug")).unwrap();

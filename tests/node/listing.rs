@@ -35,6 +35,27 @@ fn tests_are_selected_by_suite_path_subsystem_and_regular_expression() {
     }
     ended(&tree.run(&["paralel"]), 2, &["did you mean 'parallel'"]);
     ended(&tree.run(&["parallel/test-fs-raed"]), 2, &["did you mean 'parallel/test-fs-read'"]);
+    ended(&tree.run(&["test-os-eol"]), 2, &["did you mean 'parallel/test-os-eol'"]);
+    ended(&tree.run(&["parallel/test-(os"]), 2, &["missing ), unterminated subpattern"]);
+}
+
+/// Regression: the arguments of `make test-ci` and `make test-all-suites` were refused.
+#[test]
+fn entries_of_the_test_directory_that_are_not_suites_are_ignored_with_a_warning() {
+    let tree = tree();
+    let ran = tree.run(&["--list", "test/testpy", "testpy", "test/message"]);
+    ended(&ran, 0, &["warning: test/testpy is ignored", "warning: testpy is ignored", "message/error"]);
+    ended(&tree.run(&["testpy"]), 2, &["no suite selected", "testpy is ignored"]);
+}
+
+/// Regression: `why` showed the result of an older run on Node.
+#[test]
+fn runs_on_another_binary_are_recorded_with_those_of_the_build() {
+    let tree = tree();
+    let other = tree.path("other");
+    std::fs::copy(tree.path("out/Release/node"), &other).unwrap();
+    ended(&tree.run(&["--shell", &other.display().to_string(), "parallel/test-os-eol"]), 0, &[]);
+    assert!(tree.path("out/Release/.flotilla").is_dir());
 }
 
 #[test]
@@ -102,7 +123,7 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
     let test = listed(&tree, &[&args[..], &["parallel"]].concat());
     assert_eq!(
         words(&test),
-        "run -A --quiet --unsafe-proto --v8-flags=--expose-gc --x test/parallel/test-fs-read.js"
+        "run -A --quiet --unsafe-proto --unstable-detect-cjs --v8-flags=--expose-gc --x test/parallel/test-fs-read.js"
     );
 
     tree.file("host.toml", "[[left-out]]\nflags = ['--inspect']\nreason = 'it has no inspector'\n");

@@ -22,6 +22,10 @@ pub(super) const DEOPT: &str = r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because
 static PATTERNS: LazyLock<[Option<Regex>; 2]> =
     LazyLock::new(|| [SKIP, DEOPT].map(|pattern| Regex::new(pattern).ok()));
 
+/// What changes from one release of Node to the next: positions in its own modules, and its version.
+static VOLATILE: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new(r"(\bnode:[\w/]+:)\d+(?::\d+)?|^(Node\.js )v\d\S*$").ok());
+
 /// How one of Node's tests is judged. Every signal is a crash, SIGABRT too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeJudge {
@@ -114,6 +118,13 @@ impl NodeTemplate {
         split_lines(text).filter(counts).map(move |line| if terminal { rstrip(line) } else { line })
     }
 
+    /// Returns the template line for a line of output. Like Node's own files, it has wildcards for `root`, which is the
+    /// path of the tree, and for what changes with each release.
+    pub fn line_for(line: &str, root: &str) -> String {
+        let line = line.replace(root, "*").replace('%', "%%");
+        VOLATILE.as_ref().map(|volatile| volatile.replace_all(&line, "$1$2*").into_owned()).unwrap_or(line)
+    }
+
     /// A line of the template as an anchored regular expression.
     ///
     /// # Errors
@@ -199,6 +210,13 @@ mod tests {
     fn in_a_terminal_control_characters_trailing_blanks_and_signals_do_not_count() {
         assert_eq!(compared(true, ["\x1b[31ma\x04 \n", ""], Exit::Signal(6), "[31ma\n"), Pass);
         assert_eq!(compared(true, ["b\n", ""], Exit::Code(0), "a\n"), Fail);
+    }
+
+    #[test]
+    fn new_template_lines_outlast_the_release() {
+        let lines = ["at f (node:internal/a_b:19:14)", "Node.js v24.1.0", "/t/a.js:3 5%", "node:fs"];
+        let templates = ["at f (node:internal/a_b:*)", "Node.js *", "*/a.js:3 5%%", "node:fs"];
+        assert_eq!(lines.map(|line| NodeTemplate::line_for(line, "/t")), templates);
     }
 
     #[test]

@@ -99,7 +99,9 @@ impl<'a> Judging<'a> {
             Err(too_long) => (Outcome::Fail, Some(too_long.to_string())),
             Ok(None) if negative => {
                 let why = match self.judge {
-                    Judge::Node(_) => "it passed, but should fail (a known issue, or --expect-fail)",
+                    Judge::Node(_) => {
+                        "ended with exit code 0, but must fail (a known issue, or --expect-fail)"
+                    }
                     _ => "it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)",
                 };
                 (Outcome::Fail, Some(why.into()))

@@ -35,6 +35,19 @@ pub trait Loader: Send + Sync {
         None
     }
 
+    /// Looks at one of TESTS before it is resolved. Returns a warning if the tree's own runner ignores it.
+    ///
+    /// # Errors
+    /// It is malformed by this kind's rules.
+    fn check_typed(&self, _text: &str, _suites: &[String]) -> Result<Option<String>, OpenError> {
+        Ok(None)
+    }
+
+    /// Returns what a word that names no suite may have been meant to select, in a form of this kind's own.
+    fn nearest(&self, _word: &str, _suites: &[String]) -> Option<String> {
+        None
+    }
+
     /// Returns the suite's name if the whole tree is one suite of this kind. The suite's directory is then the root.
     fn whole_tree(&self) -> Option<&'static str> {
         None

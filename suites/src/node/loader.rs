@@ -115,6 +115,14 @@ impl Loader for NodeLoader {
         select::selectors(text, &self.run.test_root(), suites)
     }
 
+    fn check_typed(&self, text: &str, suites: &[String]) -> Result<Option<String>, OpenError> {
+        select::check(text, &self.run.test_root(), suites)
+    }
+
+    fn nearest(&self, word: &str, suites: &[String]) -> Option<String> {
+        select::suggestion(word, &self.run.test_root(), suites)
+    }
+
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
         Ok(self.recognizes(&dir, name).then(|| Candidate {
             name: name.to_owned(),

@@ -1,16 +1,73 @@
 //! Subsystems and regular expressions on the command line (Node 24 `tools/test.py`: `ArgsToTestPaths`).
 
+use std::collections::BTreeSet;
 use std::path::Path;
+
+use flotilla_messages::nearest::nearest;
 
 use super::checkout::testcfg;
 use super::path_pattern::PathPattern;
-use super::test_files::{find, without_extension};
+use super::test_files::{NodeTest, find, without_extension};
 use super::testcfg::SuiteClass;
+use super::tree::TESTCFG;
 use crate::files::select::{Origin, Pattern, Selector};
+use crate::kit::error::{OpenError, ReadError};
+
+/// Checks one of TESTS. Returns a warning for an entry of `test/` that is not a suite: the Makefile names such entries
+/// (`test/*`), and `tools/test.py` ignores them.
+///
+/// # Errors
+/// It starts with the name of a suite, and goes on with an invalid regular expression.
+pub fn check(text: &str, test_root: &Path, suites: &[String]) -> Result<Option<String>, OpenError> {
+    let path = text.strip_prefix("test/").unwrap_or(text).trim_end_matches('/');
+    let (first, rest) = path.split_once('/').unwrap_or((path, ""));
+    if suites.iter().any(|suite| suite == first) {
+        return match PathPattern::new(without_extension(rest)) {
+            Err(reason) if !test_root.join(path).exists() => {
+                Err(OpenError::Option { option: "TESTS", value: text.into(), reason })
+            }
+            _ => Ok(None),
+        };
+    }
+    Ok((is_other_entry(text, test_root, suites) && matching(text, test_root, suites).is_none())
+        .then(|| format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")))
+}
+
+/// Returns the test or the subsystem that a word may have been meant to select.
+pub fn suggestion(word: &str, test_root: &Path, suites: &[String]) -> Option<String> {
+    let mut subsystems = BTreeSet::new();
+    for suite in suites {
+        for test in tests(test_root, suite).unwrap_or_default() {
+            if test.name() == without_extension(word) {
+                return Some(format!("{suite}/{}", test.name()));
+            }
+            let subsystem = test.name().strip_prefix("test-").and_then(|rest| rest.split_once('-'));
+            subsystems.extend(subsystem.map(|(subsystem, _)| subsystem.to_owned()));
+        }
+    }
+    nearest(word, subsystems.iter().map(String::as_str)).map(String::from)
+}
+
+/// Whether a text names a file or directory in `test/` that is not a suite.
+fn is_other_entry(text: &str, test_root: &Path, suites: &[String]) -> bool {
+    let name = text.strip_prefix("test/").unwrap_or(text).trim_end_matches('/');
+    let is_name = !name.is_empty() && !name.contains('/') && !name.starts_with('.');
+    is_name && !suites.iter().any(|suite| suite == name) && test_root.join(name).exists()
+}
+
+/// Lists a suite. For one that is refused these are its likely tests, so that the run says what it lacks.
+fn tests(test_root: &Path, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
+    let dir = test_root.join(suite);
+    find(&dir, testcfg(&dir).map_or(SuiteClass::Parallel, |config| config.class))
+}
 
 /// Returns the selectors for a subsystem such as `fs`, or for a path with patterns. `None` for any other text, and if no
 /// test matches: the rules of all trees then apply, with their suggestions.
 pub fn selectors(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<Selector>> {
+    matching(text, test_root, suites).or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
+}
+
+fn matching(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<Selector>> {
     let is_subsystem =
         text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') && !suites.iter().any(|it| it == text);
     let path = without_extension(text.strip_prefix("test/").unwrap_or(text));
@@ -30,9 +87,7 @@ pub fn selectors(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<
             selectors.push(selector(Pattern::All));
             continue;
         }
-        let dir = test_root.join(suite);
-        // A suite that is refused is selected by its likely tests, so that the run says what it lacks.
-        match find(&dir, testcfg(&dir).map_or(SuiteClass::Parallel, |config| config.class)) {
+        match tests(test_root, suite) {
             Ok(tests) => {
                 let matching = tests.iter().filter(|test| !test.is_twin && pattern.matches_name(test.name()));
                 selectors.extend(matching.map(|test| selector(Pattern::Exact(test.name().into()))));

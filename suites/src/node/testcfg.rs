@@ -75,7 +75,7 @@ impl Testcfg {
     }
 
     /// Reads the usual form. The error is the first line that differs from it.
-    fn of_six_lines<'a>(lines: &'a [String]) -> Result<Self, Option<&'a str>> {
+    fn of_six_lines(lines: &[String]) -> Result<Self, Option<&str>> {
         let is_module = |name: &str| ["sys", "os", "copy", "testpy"].contains(&name.trim());
         let is_import =
             |line: &str| line.strip_prefix("import ").is_some_and(|names| names.split(',').all(is_module));

@@ -61,11 +61,11 @@ pub fn version(root: &Path) -> Option<String> {
 pub fn build_dirs(options: &Options) -> Vec<(PathBuf, &str)> {
     let outdir = options.root.join(&options.outdir);
     let modes = options.mode.as_deref().map_or(vec!["release", "debug"], |mode| vec![mode]);
-    let mut dirs = Vec::new();
-    for &mode in &modes {
-        dirs.extend(arch(options).map(|arch| (outdir.join(format!("{arch}.{mode}")), mode)));
-        dirs.push((outdir.join(if mode == "debug" { "Debug" } else { "Release" }), mode));
-    }
+    let name = |mode| match arch(options) {
+        Some(arch) => format!("{arch}.{mode}"),
+        None => if mode == "debug" { "Debug" } else { "Release" }.into(),
+    };
+    let mut dirs: Vec<_> = modes.iter().map(|&mode| (outdir.join(name(mode)), mode)).collect();
     if options.outdir != Options::default().outdir {
         let is_debug = options.mode.is_none() && outdir.ends_with("Debug");
         dirs.extend(modes.first().map(|mode| (outdir, if is_debug { "debug" } else { mode })));
@@ -92,14 +92,16 @@ pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
     let detected = Detected { dialect: &DIALECT, version, newer: false, assumed: false };
     let dirs = build_dirs(options);
     let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
-    let found = dirs.iter().find(|(dir, _)| is_own && dir.join(NODE).exists()).or(dirs.first());
+    let built = dirs.iter().find(|(dir, _)| dir.join(NODE).exists());
+    let found = built.filter(|_| is_own).or(dirs.first());
     let chosen = Options {
         arch: arch(options).map(String::from),
         mode: found.map(|(_, mode)| (*mode).to_owned()),
         ..options.clone()
     };
     let mut build = Build::read(&chosen, &DIALECT, false)?;
-    build.dir = found.filter(|_| is_own).map(|(dir, _)| dir.clone());
+    // A build keeps the history and the records of all runs in the tree, also of those on another runtime.
+    build.dir = if is_own { found } else { built }.map(|(dir, _)| dir.clone());
     let mut tables = Tables::read(root, &detected, options.framework)?;
     let ignored = OwnRunner::read(root)?.ignored_suites;
     let test_root = root.join(options.test_root.as_deref().unwrap_or(Path::new("test")));

@@ -81,12 +81,16 @@ impl<'a> SelectionContext<'a> {
         let known = self.known(&directories);
         let Options { tests, recalled, .. } = &self.run.options;
         let is_all = tests.is_empty() || tests.iter().any(|text| self.places().is_all(text));
-        let nested = if is_all && recalled.is_empty() {
+        let mut ignored = Vec::new();
+        if is_all && recalled.is_empty() {
             self.check_all()?;
-            self.nested_suites(&directories, &known)
-        } else {
-            Vec::new()
-        };
+            ignored = self.nested_suites(&directories, &known);
+        }
+        for kind in self.kinds {
+            for text in tests {
+                ignored.extend(kind.check_typed(text, &known)?);
+            }
+        }
         if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text, &known)) {
             return Err(OpenError::NoMatch { pattern: pattern.clone(), known });
         }
@@ -98,11 +102,11 @@ impl<'a> SelectionContext<'a> {
             format!("skipped, because there is no build with their shell: {}", without_shell.join(" "))
         });
         if suites.is_empty() {
-            let mut why: Vec<String> = without_shell.into_iter().chain(nested).collect();
+            let mut why: Vec<String> = without_shell.into_iter().chain(ignored).collect();
             why.extend(unsupported.iter().map(|suite| format!("the suite {suite} is not supported")));
             return Err(OpenError::NoSuites { why, known });
         }
-        warnings.extend(without_shell.into_iter().chain(nested));
+        warnings.extend(without_shell.into_iter().chain(ignored));
         let exclusions = self.exclusions(&directories, &known)?;
         Ok(Selected { selectors, suites, directories, known, exclusions, unsupported })
     }
@@ -146,10 +150,7 @@ impl<'a> SelectionContext<'a> {
             *origin == Origin::Named && !directories.contains(suite) && self.whole_tree().is_none()
         };
         match exclusions.iter().find(is_unknown) {
-            Some(Exclusion { selector, .. }) => {
-                let groups = self.run.tables.groups.as_deref().unwrap_or_default();
-                Err(unknown_suite(selector, groups, known.to_vec()))
-            }
+            Some(Exclusion { selector, .. }) => Err(self.unknown_suite(selector, known.to_vec())),
             None => Ok(exclusions),
         }
     }
@@ -194,10 +195,7 @@ impl<'a> SelectionContext<'a> {
         let is_unknown =
             |selector: &Selector| selector.origin == Origin::Named && !directories.contains(&selector.suite);
         match self.typed_selectors(&known).into_iter().find(is_unknown) {
-            Some(selector) => {
-                let groups = self.run.tables.groups.as_deref().unwrap_or_default();
-                Err(unknown_suite(&selector, groups, known))
-            }
+            Some(selector) => Err(self.unknown_suite(&selector, known)),
             None => Ok(()),
         }
     }
@@ -280,8 +278,7 @@ impl<'a> SelectionContext<'a> {
                     return Err(OpenError::UnsupportedSuite { name, known });
                 }
                 _ => {
-                    let groups = self.run.tables.groups.as_deref().unwrap_or_default();
-                    return Err(unknown_suite(selector, groups, known.to_vec()));
+                    return Err(self.unknown_suite(selector, known.to_vec()));
                 }
             }
         }
@@ -446,6 +443,20 @@ impl<'a> SelectionContext<'a> {
             .collect()
     }
 
+    /// Returns the error for a suite that does not exist, with the name that may have been meant.
+    fn unknown_suite(self, selector: &Selector, known: Vec<String>) -> OpenError {
+        // The text may be a path below a suite that does not exist: test/mjsuint/a.js.
+        let below = selector.text.strip_prefix("test/").and_then(|rest| rest.split('/').next());
+        let name = below.filter(|name| !name.is_empty()).unwrap_or(&selector.suite);
+        // A path outside of the tree.
+        let name = if matches!(name, "" | "..") { &selector.text } else { name };
+        let groups = self.run.tables.groups.as_deref().unwrap_or_default();
+        let candidates = known.iter().chain(groups.iter().map(|(name, _)| name)).map(String::as_str);
+        let of_kinds = || self.kinds.iter().find_map(|kind| kind.nearest(name, &known));
+        let nearest = nearest(name, candidates).map(String::from).or_else(of_kinds);
+        OpenError::UnknownSuite { name: name.to_owned(), nearest, known }
+    }
+
     /// Returns the members of the group called `name`, if it exists.
     fn group(self, name: &str) -> Option<Vec<String>> {
         group(self.run.tables.groups.as_deref().unwrap_or_default(), name, &self.run.build)
@@ -481,16 +492,4 @@ fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> 
     let bare = inside.strip_suffix(".js").or_else(|| inside.strip_suffix(".mjs")).unwrap_or(inside);
     let found = Selector::new(bare, Origin::Named);
     known.contains(&found.suite).then(|| Selector { text: text.to_owned(), ..found })
-}
-
-/// Returns the error for a suite that does not exist, with the name that may have been meant.
-fn unknown_suite(selector: &Selector, groups: &[(String, Vec<String>)], known: Vec<String>) -> OpenError {
-    // The text may be a path below a suite that does not exist: test/mjsuint/a.js.
-    let below = selector.text.strip_prefix("test/").and_then(|rest| rest.split('/').next());
-    let name = below.filter(|name| !name.is_empty()).unwrap_or(&selector.suite);
-    // A path outside of the tree.
-    let name = if matches!(name, "" | "..") { &selector.text } else { name };
-    let candidates = known.iter().chain(groups.iter().map(|(name, _)| name)).map(String::as_str);
-    let nearest = nearest(name, candidates).map(String::from);
-    OpenError::UnknownSuite { name: name.to_owned(), nearest, known }
 }

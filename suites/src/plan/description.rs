@@ -50,7 +50,7 @@ impl Description {
         let shell = program(options, &ground.build, ground.detected.dialect, ground.detected.dialect.shell);
         Self {
             has_product: has_product(options, ground.has_runner, &ground.detected, &ground.build),
-            build_dir: ground.build.dir.clone(),
+            build_dir: existing_dir(&ground.build),
             arch: ground.build.arch.clone(),
             mode: ground.build.mode.label().into(),
             detected: ground.build.detected(),
@@ -74,7 +74,7 @@ impl Description {
         let engines: BTreeSet<String> = programs.map(shown).collect();
         Self {
             has_product: has_product(&run.options, run.has_runner, &run.detected, &run.build),
-            build_dir: run.build.dir.clone(),
+            build_dir: existing_dir(&run.build),
             arch: run.build.arch.clone(),
             mode: run.build.mode.label().into(),
             detected: run.build.detected(),
@@ -90,6 +90,11 @@ impl Description {
             assumed: run.detected.assumed,
         }
     }
+}
+
+/// Returns the directory of a build, unless it is only where one was looked for: records must not create it.
+fn existing_dir(build: &Build) -> Option<PathBuf> {
+    build.dir.clone().filter(|dir| dir.is_dir())
 }
 
 /// Returns whether architecture and mode mean something to the tests: V8's status files depend on them.

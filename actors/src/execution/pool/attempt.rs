@@ -292,6 +292,9 @@ fn expected(case: &TestCase, files: TreeFiles<'_>, may_lack_it: bool) -> Result<
     match files.read(path.as_ref()) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => Ok(Some(Vec::new())),
-        Err(error) => Err(format!("cannot read the expected output {}: {error}", Path::new(&path).display())),
+        Err(error) => {
+            let hint = if error.kind() == io::ErrorKind::NotFound { "; --update writes it" } else { "" };
+            Err(format!("cannot read the expected output {}: {error}{hint}", Path::new(&path).display()))
+        }
     }
 }

@@ -291,6 +291,10 @@ struct Spawned {
 }
 
 /// The result of supervising a process.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "returned once for each process, and nearly always the large variant"
+)]
 enum Supervised {
     /// With the process, if it survived SIGKILL for longer than `PATIENCE`.
     Ended(Ended, Option<Pid>),

@@ -207,8 +207,13 @@ impl World {
                     assert_eq!(attempt.ending.as_expected(), Some(false), "good, and to be run again");
                     let again = self.again.entry(test).or_default();
                     *again += 1;
-                    assert!(Some(*again) <= self.reruns.count, "run again too often");
-                    assert!(self.again.len() as u64 <= self.reruns.most_tests, "too many tests");
+                    // The attempt alone comes on top of the limits.
+                    assert!(
+                        Some(*again - u32::from(is_serial(test))) <= self.reruns.count,
+                        "run again too often"
+                    );
+                    let counted = self.again.keys().filter(|test| !is_serial(**test)).count();
+                    assert!(counted as u64 <= self.reruns.most_tests, "too many tests");
                 }
                 Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, .. }) => {
                     let stopped = self.stopping;
@@ -219,7 +224,11 @@ impl World {
                     let flaky = self.limit.flaky_counts && !earlier.is_empty();
                     self.failures += u64::from(!attempt.as_expected() || flaky);
                     let again = self.again.get(&test).copied().unwrap_or_default() as usize;
-                    assert!(earlier.len() == again || earlier.len() + 1 == again, "an attempt is lost");
+                    let replaced = usize::from(is_serial(test));
+                    assert!(
+                        (earlier.len()..=earlier.len() + 1 + replaced).contains(&again),
+                        "an attempt is lost"
+                    );
                     *self.results.entry(test).or_default() += 1;
                 }
                 Effect::Tell(AggregatorMsg::GivenUp(error)) => {
