@@ -1,6 +1,6 @@
 //! The options of Node's `tools/test.py` that only the command line has, and what a Node.js checkout makes of all.
 
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -176,7 +176,8 @@ pub fn prepare_temp_dir(settings: &mut Settings, root: &Path) -> Result<(), Node
         std::fs::create_dir_all(&path)?;
         // Permissions do not tell: root has them all, even in /proc.
         let trial = path.join(format!("flotilla-trial-{}", RunId::random()));
-        std::fs::create_dir(&trial).and_then(|()| std::fs::remove_dir(&trial))?;
+        let written = std::fs::File::create_new(&trial)?.write_all(b"x");
+        std::fs::remove_file(&trial).and(written)?;
         path.canonicalize()
     };
     settings.temp_dir = Some(check().map_err(|source| NodeError::TempDir { path: path.clone(), source })?);

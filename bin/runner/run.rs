@@ -239,6 +239,7 @@ fn options(
         reruns: Reruns {
             count: settings.rerun_failures_count,
             most_tests: settings.rerun_failures_max.unwrap_or(MAX_RERUN),
+            never_alone: control.until_fail || tree.repeats().is_several(),
         },
         flaky_fails: match settings.flaky {
             Some(flaky) => flaky == Flaky::Fail,

@@ -7,7 +7,7 @@ use crate::run::{Ran, cluster, open, options, peers};
 use crate::support::Fixture;
 
 fn reruns(count: u32) -> Reruns {
-    Reruns { count: Some(count), most_tests: 100 }
+    Reruns { count: Some(count), most_tests: 100, ..Reruns::default() }
 }
 
 #[actix_rt::test]

@@ -45,6 +45,8 @@ fn entries_of_the_test_directory_that_are_not_suites_are_ignored_with_a_warning(
     let tree = tree();
     let ran = tree.run(&["--list", "test/testpy", "testpy", "test/message"]);
     ended(&ran, 0, &["warning: test/testpy is ignored", "warning: testpy is ignored", "message/error"]);
+    let ran = tree.run(&["--list", "test/message/error.js", "test/message/testcfg.py"]);
+    ended(&ran, 0, &["testcfg.py is ignored: it is not a test", "message/error"]);
     ended(&tree.run(&["testpy"]), 2, &["no suite selected", "testpy is ignored"]);
 }
 

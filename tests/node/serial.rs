@@ -44,14 +44,20 @@ fn isolated_tests_run_side_by_side_each_in_a_namespace_but_not_those_that_need_t
 
     tree.file("test/sequential/test-a.js", outside);
     let ran = tree.run(&["--isolate-network", "sequential/test-a"]);
-    ended(&ran, 0, &["failed beside other tests, but not alone; that verdict counts", "1 passed"]);
+    ended(&ran, 0, &["failed beside other tests, but not alone; that verdict counts", "1 flaky"]);
 }
 
 #[test]
 fn a_serial_test_that_fails_beside_another_gets_the_verdict_of_a_run_alone() {
-    let neighbour = "touch busy; until [ -e met ]; do sleep 0.01; done; rm busy";
+    let neighbour = "touch busy; until [ -e met ]; do sleep 0.01; done; rm -f busy";
     let disturbed = "[ -e met ] && exit 0; until [ -e busy ]; do sleep 0.01; done; touch met; exit 1";
     let tree = Fixture::node(&[("parallel/test-a.js", neighbour), ("sequential/test-b.js", disturbed)]);
-    let ran = tree.run(&["-j2", "--flaky=fail"]);
-    ended(&ran, 0, &["sequential/test-b (default) failed beside other tests, but not alone", "2 passed"]);
+    let ran = tree.run(&["-j2"]);
+    ended(&ran, 0, &["sequential/test-b (default) failed beside other tests, but not alone", "1 flaky"]);
+
+    // Regression: the attempt alone hid the failures that these options look for.
+    for option in ["--flaky=fail", "--stress=2", "--until-fail"] {
+        fs::remove_file(tree.path("met")).unwrap();
+        ended(&tree.run(&["-j3", option]), 1, &[]);
+    }
 }

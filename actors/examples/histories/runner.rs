@@ -100,7 +100,7 @@ impl Runner {
             pid: room.pid,
             run,
             scheduler: scheduler::Core::new(plan.confirm, Box::new(NoHistory))
-                .with_reruns(Reruns { count: Some(plan.reruns), most_tests: 5 })
+                .with_reruns(Reruns { count: Some(plan.reruns), most_tests: 5, ..Reruns::default() })
                 .with_limit(FailureLimit {
                     failures: plan.failure_limit,
                     flaky_counts: plan.flaky_fails,

@@ -3,7 +3,7 @@
 
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
@@ -41,7 +41,14 @@ pub fn make(dir: &Path) -> io::Result<()> {
 
 /// Removes a run's directory with everything in it, if it exists.
 pub fn remove(dir: &Path) {
-    match fs::remove_dir_all(dir) {
+    let again = |error: io::Error| {
+        if error.kind() != io::ErrorKind::PermissionDenied {
+            return Err(error);
+        }
+        make_writable(dir);
+        fs::remove_dir_all(dir)
+    };
+    match fs::remove_dir_all(dir).or_else(again) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             log::warn!("cannot remove {}: {error}", dir.display());
         }
@@ -49,9 +56,20 @@ pub fn remove(dir: &Path) {
     }
 }
 
+/// Restores the permissions of directories, which a test may have taken away.
+fn make_writable(top: &Path) {
+    let mut pending = vec![top.to_owned()];
+    while let Some(dir) = pending.pop() {
+        let _ = fs::set_permissions(&dir, fs::Permissions::from_mode(0o700));
+        let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
+        pending
+            .extend(entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()));
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::symlink;
 
     use super::*;
 
@@ -62,6 +80,8 @@ mod tests {
         make(&dir).unwrap();
         make(&dir).unwrap();
         assert_eq!(fs::metadata(&dir).unwrap().permissions().mode() & 0o777, 0o700);
+        fs::create_dir_all(dir.join("locked/below")).unwrap();
+        fs::set_permissions(dir.join("locked"), fs::Permissions::from_mode(0o000)).unwrap();
         remove(&dir);
         remove(&dir);
         assert!(!dir.exists());

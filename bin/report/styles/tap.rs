@@ -132,6 +132,8 @@ fn details(severity: &str, attempt: &TestReport) -> String {
         attempt.difference.as_deref().unwrap_or_default(),
         String::from_iter(printed)
     );
+    // YAML does not allow these.
+    let stack = stack.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
     text.push_str("  stack: |-\n");
     // YAML ends lines at all of these.
     for line in stack.trim_end().replace("\r\n", "\n").split(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}']) {

@@ -86,10 +86,10 @@ impl NodePrepared {
 
     fn args(&self, context: &CaseContext<'_>, env: &mut BTreeMap<String, String>) -> Vec<Arg> {
         let NodeCheckout { run, own, runtime, facts, around, .. } = &*self.suite.checkout;
-        let NodeDirectives { flags, uses_node_test, .. } = &self.directives;
+        let NodeDirectives { flags, uses_node_test, imports_node_test, .. } = &self.directives;
         let (options, is_plain) = (&run.options.node, !self.has_expected_output());
         let flags = if is_plain && facts.refuses(flags) { &[] } else { &flags[..] };
-        let mut words = runtime.args(flags, *uses_node_test, env);
+        let mut words = runtime.args(flags, *imports_node_test, env);
         let reporter =
             |is_wanted: bool| ERROR_REPORTER.into_iter().filter(move |_| is_wanted && runtime.is_node);
         if is_plain {

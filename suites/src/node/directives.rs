@@ -12,6 +12,8 @@ pub struct NodeDirectives {
     pub address_space: Option<u64>,
     /// Whether the source has `node:test` in quotes.
     pub uses_node_test: bool,
+    /// Whether it imports or requires that module.
+    pub imports_node_test: bool,
 }
 
 impl NodeDirectives {
@@ -22,13 +24,21 @@ impl NodeDirectives {
         };
         let number =
             |value: &str| value.trim_start().split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
+        let mentions = || {
+            ["'node:test'", "\"node:test\"", "`node:test`"]
+                .into_iter()
+                .flat_map(|it| source.match_indices(it))
+        };
+        let imports = |(at, _)| {
+            let before = source[..at].trim_end().trim_end_matches('(');
+            ["require", "import", "from"].iter().any(|word| before.ends_with(word))
+        };
         Self {
             flags: words("Flags:"),
             env: words("Env:"),
             address_space: values(source, "RLIMIT_AS:").find_map(number),
-            uses_node_test: ["'node:test'", "\"node:test\"", "`node:test`"]
-                .iter()
-                .any(|it| source.contains(it)),
+            uses_node_test: mentions().next().is_some(),
+            imports_node_test: mentions().any(imports),
         }
     }
 }
@@ -53,6 +63,8 @@ mod tests {
         let read = NodeDirectives::read(source);
         assert_eq!((read.flags.join("|"), read.env.join("|")), ("--title='a|b'".into(), "A=1".into()));
         assert_eq!((read.address_space, read.uses_node_test), (Some(42), false));
-        assert!(NodeDirectives::read("import `node:test`").uses_node_test);
+        assert!(NodeDirectives::read("import `node:test`").imports_node_test);
+        let mentioned = NodeDirectives::read("isBuiltin('node:test')");
+        assert!(mentioned.uses_node_test && !mentioned.imports_node_test);
     }
 }

@@ -26,7 +26,8 @@ pub fn check(text: &str, test_root: &Path, suites: &[String]) -> Result<Option<S
             Err(reason) if !test_root.join(path).exists() => {
                 Err(OpenError::Option { option: "TESTS", value: text.into(), reason })
             }
-            _ => Ok(None),
+            _ => Ok((text.starts_with("test/") && is_other_file(path, test_root))
+                .then(|| format!("{text} is ignored: it is not a test"))),
         };
     }
     Ok((is_other_entry(text, test_root, suites) && matching(text, test_root, suites).is_none())
@@ -55,6 +56,13 @@ fn is_other_entry(text: &str, test_root: &Path, suites: &[String]) -> bool {
     is_name && !suites.iter().any(|suite| suite == name) && test_root.join(name).exists()
 }
 
+/// Whether a path in `test/` names something directly in a suite that cannot be a test, as `test/parallel/*` does.
+fn is_other_file(path: &str, test_root: &Path) -> bool {
+    let Some((_, name)) = path.split_once('/').filter(|(_, name)| !name.contains('/')) else { return false };
+    let is_of_test = [".js", ".mjs", ".out", ".in"].iter().any(|extension| name.ends_with(extension));
+    name == "__pycache__" || !is_of_test && test_root.join(path).is_file()
+}
+
 /// Lists a suite. For one that is refused these are its likely tests, so that the run says what it lacks.
 fn tests(test_root: &Path, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
     let dir = test_root.join(suite);
@@ -64,6 +72,9 @@ fn tests(test_root: &Path, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
 /// Returns the selectors for a subsystem such as `fs`, or for a path with patterns. `None` for any other text, and if no
 /// test matches: the rules of all trees then apply, with their suggestions.
 pub fn selectors(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<Selector>> {
+    if text.strip_prefix("test/").is_some_and(|path| is_other_file(path, test_root)) {
+        return Some(Vec::new());
+    }
     matching(text, test_root, suites).or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
 }
 

@@ -55,7 +55,7 @@ impl NodeStatus {
         let (conditions, rules, definitions) = Default::default();
         let mut status = Self { path: path.into(), text: text.into(), conditions, rules, definitions };
         let (mut start, mut prefix) = (0, "");
-        for (number, whole) in (1..).zip(text.split('\n')) {
+        for (number, whole) in (1..).zip(text.split(if text.contains('\n') { '\n' } else { '\r' })) {
             let code = whole.split('#').next().unwrap_or_default().trim_end();
             let line = code.trim_start();
             let at = start + code.len() - line.len();

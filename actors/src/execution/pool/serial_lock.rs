@@ -16,7 +16,7 @@ const NEXT: &str = "flotilla/serial-test-next";
 /// The time between two attempts.
 const RETRY: Duration = Duration::from_millis(10);
 /// How long a test waits before the user is told.
-const SILENT: Duration = Duration::from_secs(30);
+const SILENT: Duration = Duration::from_secs(15);
 
 /// The right to run a serial test. Dropping it lets the next one run.
 pub(super) struct SerialLock {
@@ -35,7 +35,7 @@ impl SerialLock {
             }
             if begun.elapsed() > SILENT && !std::mem::replace(&mut told, true) {
                 log::warn!(
-                    "waiting for a serial test of another run on this machine; `ss -xp` shows @{RUNNING}"
+                    "waiting for a serial test of another run, which may be suspended; `ss -xap` shows @{RUNNING}"
                 );
             }
             std::thread::sleep(RETRY);

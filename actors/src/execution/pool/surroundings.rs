@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
 
@@ -61,8 +61,15 @@ impl<'a> Surroundings<'a> {
         Ok(new)
     }
 
-    /// Turns the result into an error if the preparation failed, so that it is not taken for a failure of the test.
+    /// Turns the result into an error if the preparation failed or its output may be lost, so that it is not taken for
+    /// the test's own result.
     pub(super) fn checked<T>(&self, ran: Option<(Output, T)>) -> Result<Option<(Output, T)>, ProcessError> {
+        if let Some(dir) = self.output_file.as_deref().and_then(Path::parent).filter(|dir| is_full(dir)) {
+            return Err(ProcessError::Prepare(format!(
+                "no space is left for its output in {}",
+                dir.display()
+            )));
+        }
         let failure =
             ran.as_ref().filter(|_| !self.steps.is_empty()).and_then(|(it, _)| preparation::failure(it));
         failure.map_or(Ok(ran), |reason| Err(ProcessError::Prepare(reason)))
@@ -83,6 +90,15 @@ impl<'a> Surroundings<'a> {
             (None, None) => Wiring::Pipes,
         }
     }
+}
+
+/// Whether this user can write nothing more to the file system of a directory.
+fn is_full(dir: &Path) -> bool {
+    rustix::fs::statvfs(dir).is_ok_and(|disk| {
+        disk.f_blocks > 0
+            && disk.f_bavail == 0
+            && (disk.f_bfree == 0 || !rustix::process::geteuid().is_root())
+    })
 }
 
 /// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is known.

@@ -9,6 +9,9 @@ use rustix::io::{Errno, ioctl_fionbio, read};
 
 use super::live_output::{LiveOutput, PrintedTo};
 
+/// How many bytes beyond the cap are read from a file at once.
+const MOST_BEHIND: u64 = 4 << 20;
+
 /// The result of reading from the pipe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PipeRead {
@@ -140,24 +143,35 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Reads what a file has gained, but at most `MOST_AT_ONCE`: a test can make it huge without writing anything. Does
-    /// nothing for a pipe.
+    /// Reads what a file has gained. Does nothing for a pipe.
+    ///
+    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MOST_BEHIND`] and the cap ahead, the
+    /// bytes in between are counted but not read, so that reading never delays the deadline for long.
     pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
-        const MOST_AT_ONCE: u64 = 1 << 30;
-        let before = self.kept.total;
+        let OutputSource::File(file) = &self.source else { return };
+        let size = file.metadata().map_or(0, |metadata| metadata.len());
+        if size <= self.kept.total {
+            return;
+        }
+        let cap = self.kept.cap as u64;
+        self.read_file_until(size.min(cap.saturating_add(1)), buffer);
+        if self.kept.total > cap {
+            self.kept.total = self.kept.total.max(size.saturating_sub(cap.saturating_add(MOST_BEHIND)));
+            self.read_file_until(size, buffer);
+        }
+        if let OutputSource::File(file) = &self.source
+            && self.kept.total > buffer.len() as u64
+        {
+            free_space(file, self.kept.total);
+        }
+    }
+
+    fn read_file_until(&mut self, end: u64, buffer: &mut [u8]) {
         while let OutputSource::File(file) = &self.source
-            && self.kept.total - before < MOST_AT_ONCE
+            && self.kept.total < end
             && let Ok(count @ 1..) = file.read_at(buffer, self.kept.total)
         {
             self.add(&buffer[..count]);
-            if count < buffer.len() {
-                break;
-            }
-        }
-        if let OutputSource::File(file) = &self.source
-            && self.kept.total > before.max(buffer.len() as u64)
-        {
-            free_space(file, self.kept.total);
         }
     }
 
@@ -208,6 +222,20 @@ mod tests {
         assert!(stream.pipe().is_none());
         assert_eq!(stream.finish(), Captured { bytes: b"abcgh".to_vec(), total: 8, tail: 2 });
         assert_eq!(long, b"abcdefgh");
+    }
+
+    /// Regression: a test that printed fast, or made its file huge, escaped its time limit.
+    #[test]
+    fn a_file_that_is_far_ahead_is_not_read_whole() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(b"ab", 0).unwrap();
+        file.write_all_at(b"yz", 1 << 30).unwrap();
+        let mut count = 0;
+        let mut read = |bytes: &[u8]| count += bytes.len() as u64;
+        let mut stream = Stream::new(OutputSource::File(file), 4, &mut read);
+        stream.read_file(&mut [0; 4096]);
+        assert_eq!(stream.finish(), Captured { bytes: b"abyz".to_vec(), total: (1 << 30) + 2, tail: 2 });
+        assert!(count < 2 * MOST_BEHIND, "{count}");
     }
 
     proptest! {

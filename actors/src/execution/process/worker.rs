@@ -233,7 +233,9 @@ impl Worker {
             // it has printed everything. With our copies of the write ends closed, the pipes end with the last process
             // of the group.
             command.close_write_ends();
-            stopped |= read_until(until, stop_signal, &mut streams, &mut self.buffer);
+            // Files have no end: the rest of the group are orphans now.
+            let goes_on = || files.and(orphans).is_some_and(|(all, lease)| !all.left_by(lease).is_empty());
+            stopped |= read_until(until, stop_signal, &mut streams, &mut self.buffer, &goes_on);
         }
         let of_test = orphans.filter(|_| ended && !timed_out && !stopped);
         let left_behind = of_test.map(|(orphans, lease)| orphans.left_by(lease)).unwrap_or_default();
@@ -472,17 +474,18 @@ fn wait(
     Ok(Ready { ended, stop_signal, streams: [out_ready && out.is_some(), err_ready && err.is_some()] })
 }
 
-/// Reads until both pipes end or the time has come. Returns whether the run was stopped meanwhile. Returns at once if
+/// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile. Returns at once if
 /// the process must be killed.
 fn read_until(
     until: Instant,
     stop_signal: &StopSignal,
     streams: &mut [Stream<'_>; 2],
     buffer: &mut [u8],
+    goes_on: &dyn Fn() -> bool,
 ) -> bool {
     let mut stopped = false;
-    while streams.iter().any(|stream| stream.pipe().is_some()) {
-        let rest = until.saturating_duration_since(stop_signal.clock.now());
+    while streams.iter().any(|stream| stream.pipe().is_some()) || goes_on() {
+        let rest = until.saturating_duration_since(stop_signal.clock.now()).min(READ_FILES);
         // In place of a stream that has ended, the switch is polled twice.
         let Ok(ready) = wait(stop_signal.descriptor(), stop_signal, streams, Some(rest)) else { break };
         if ready.stop_signal {

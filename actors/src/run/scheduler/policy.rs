@@ -45,6 +45,8 @@ pub struct Reruns {
     /// the engine is broken and not its tests: there are no more reruns, and the tests that waited for one have
     /// failed.
     pub most_tests: u64,
+    /// Whether a serial test that fails beside others gets no attempt alone, because the run looks for rare failures.
+    pub never_alone: bool,
 }
 
 /// The number of failures that ends a run early (`--exit-after-n-failures`).

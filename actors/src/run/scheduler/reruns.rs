@@ -70,7 +70,7 @@ impl RerunQueue {
     /// Decides whether a test gets another attempt. `own`: the test's own number of reruns. Call this once for each
     /// unexpected attempt, since it counts them.
     pub(super) fn admit(&mut self, index: Index, own: Option<u32>) -> NextAttempt {
-        let Reruns { count, most_tests } = self.policy;
+        let Reruns { count, most_tests, .. } = self.policy;
         let count = count.or(own).unwrap_or_default();
         if count == 0 {
             return NextAttempt::No;
@@ -102,7 +102,7 @@ impl RerunQueue {
 
     /// Records whether the last attempt at a serial test had other tests beside it.
     pub(super) fn set_disturbed(&mut self, index: Index, disturbed: bool) {
-        if disturbed {
+        if disturbed && !self.policy.never_alone {
             self.disturbed.insert(index)
         } else {
             self.disturbed.remove(&index)
@@ -116,6 +116,11 @@ impl RerunQueue {
     /// Records that the next attempt at a queued test must have its executor to itself.
     pub(super) fn want_solitude(&mut self, index: Index) {
         self.solitary.insert(index);
+    }
+
+    /// Returns whether the attempt that has just ended ran alone. Further ones need not.
+    pub(super) fn end_solitude(&mut self, index: Index) -> bool {
+        self.solitary.remove(&index)
     }
 
     pub(super) fn wants_solitude(&self, index: Index) -> bool {

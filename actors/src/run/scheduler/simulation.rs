@@ -224,11 +224,7 @@ impl World {
                     let flaky = self.limit.flaky_counts && !earlier.is_empty();
                     self.failures += u64::from(!attempt.as_expected() || flaky);
                     let again = self.again.get(&test).copied().unwrap_or_default() as usize;
-                    let replaced = usize::from(is_serial(test));
-                    assert!(
-                        (earlier.len()..=earlier.len() + 1 + replaced).contains(&again),
-                        "an attempt is lost"
-                    );
+                    assert!(earlier.len() == again || earlier.len() + 1 == again, "an attempt is lost");
                     *self.results.entry(test).or_default() += 1;
                 }
                 Effect::Tell(AggregatorMsg::GivenUp(error)) => {
@@ -458,7 +454,11 @@ fn confirm() -> impl Strategy<Value = ConfirmFailures> {
 }
 
 fn reruns() -> impl Strategy<Value = Reruns> {
-    (0..4_u32, 0..8_u64).prop_map(|(count, most_tests)| Reruns { count: Some(count), most_tests })
+    (0..4_u32, 0..8_u64).prop_map(|(count, most_tests)| Reruns {
+        count: Some(count),
+        most_tests,
+        ..Reruns::default()
+    })
 }
 
 fn limit() -> impl Strategy<Value = FailureLimit> {

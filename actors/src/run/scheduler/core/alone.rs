@@ -1,8 +1,9 @@
 //! Serial tests that failed beside other tests, or in a network namespace of their own.
 //!
 //! Node's runner starts serial tests last, one at a time. Running them beside others saves time, but must not change a
-//! verdict. So such a test runs once more, on an executor that has nothing else, and that result takes the place of the
-//! failure. It waits among the [reruns](super::rerun), so the failure counts after all if the run stops before.
+//! verdict. So such a test runs once more, on an executor that has nothing else, and that result is its verdict. It is a
+//! [rerun](super::rerun): the failure stays in the reports, since it may as well be the test's own, and it counts if the
+//! run stops before.
 
 use super::Core;
 use crate::execution::executor::{ExecutorId, LeaseResult};
@@ -29,22 +30,18 @@ impl Core {
             && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
     }
 
-    /// Drops the failure that an attempt alone replaces, and tells the user if that changes the verdict.
-    pub(super) fn replace_disturbed(&mut self, index: Index, attempt: &Attempt, effects: &mut Vec<Effect>) {
-        self.reruns.take(index);
-        if let Some(case) = attempt.ending.case() {
-            let how =
-                if attempt.as_expected() { "but not alone; that verdict counts" } else { "and again alone" };
-            effects.push(Effect::notice(format!("{} failed beside other tests, {how}", case.name)));
-        }
-    }
-
     /// Whether an executor must get no further tests, so that a test can run alone there.
     pub(super) fn is_being_emptied(&self, id: ExecutorId) -> bool {
         self.reruns_are_urgent()
             && self.reruns.waits_for_solitude()
             && self.executors.get(id).is_some_and(|executor| executor.leased > 0)
     }
+}
+
+/// Tells the user how an attempt alone ended.
+pub(super) fn notice(attempt: &Attempt) -> Option<Effect> {
+    let how = if attempt.as_expected() { "but not alone; that verdict counts" } else { "and again alone" };
+    Some(Effect::notice(format!("{} failed beside other tests, {how}", attempt.ending.case()?.name)))
 }
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ fn each_executor_runs_one_serial_test_at_a_time_and_the_longest_first() {
 }
 
 #[test]
-fn a_failure_beside_others_is_replaced_by_an_attempt_alone() {
+fn a_failure_beside_others_is_followed_by_an_attempt_alone() {
     for (alone, as_expected) in [(Outcome::Pass, true), (Outcome::Fail, false)] {
         let mut world = World::new(&[2], false, &[101, 1]);
         world.ends(101, Outcome::Fail);
@@ -121,7 +121,7 @@ fn a_failure_beside_others_is_replaced_by_an_attempt_alone() {
         world.ends(1, Outcome::Pass);
         assert!(world.running[0].1.alone);
         world.ends(101, alone);
-        assert_eq!(world.verdicts, [(1, true, 0), (101, as_expected, 0)]);
+        assert_eq!(world.verdicts, [(1, true, 0), (101, as_expected, 1)]);
     }
 }
 
@@ -133,7 +133,7 @@ fn a_failure_without_company_counts_unless_it_had_a_namespace() {
     let mut world = World::new(&[2], true, &[101]);
     world.ends(101, Outcome::Fail);
     world.ends(101, Outcome::Fail);
-    assert_eq!(world.verdicts, [(101, false, 0)]);
+    assert_eq!(world.verdicts, [(101, false, 1)]);
 }
 
 #[test]

@@ -44,7 +44,11 @@ fn a_failure_with_changed_inputs_counts_only_if_no_peer_gives_a_result() {
 
 #[test]
 fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
-    let mut core = running_here(Core::default().with_reruns(Reruns { count: Some(2), most_tests: 100 }));
+    let mut core = running_here(Core::default().with_reruns(Reruns {
+        count: Some(2),
+        most_tests: 100,
+        ..Reruns::default()
+    }));
     handled(&mut core, ended(HERE, 1, Outcome::Fail));
     let effects = handled(&mut core, ended_with_changes(HERE, 2, Outcome::Pass));
     assert_eq!(verdicts(&effects), [(5, false, Place::Local, None)]);

@@ -199,7 +199,7 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
 #[test]
 fn the_rerun_of_a_suspect_runs_alone() {
     let mut room = Room::new(&[1, 2]);
-    room.core = room.core.with_reruns(Reruns { count: Some(1), most_tests: 9 });
+    room.core = room.core.with_reruns(Reruns { count: Some(1), most_tests: 9, ..Reruns::default() });
     let bob = room.join("bob", 8);
     room.handle(ended(bob, 1, Outcome::Fail));
     room.lose(bob, None);

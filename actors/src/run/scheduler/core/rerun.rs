@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use flotilla_messages::{Place, Why};
 
-use super::Core;
+use super::{Core, alone};
 use crate::execution::executor::ExecutorId;
 use crate::run::aggregator::{AggregatorMsg, Attempt};
 use crate::run::scheduler::effect::Effect;
@@ -39,12 +39,11 @@ impl Core {
         if self.reruns.wants_scanned(index) {
             self.replace_failure(index, &mut attempt);
         }
-        let was_alone = self.reruns.wants_solitude(index);
-        if was_alone {
-            self.replace_disturbed(index, &attempt, effects);
+        if self.reruns.end_solitude(index) {
+            effects.extend(alone::notice(&attempt));
         }
         let needs_scanned = self.needs_scanned(index, &attempt);
-        let needs_solitude = !needs_scanned && !was_alone && self.needs_solitude(index, &attempt);
+        let needs_solitude = !needs_scanned && self.needs_solitude(index, &attempt);
         if needs_scanned
             || needs_solitude
             || (!attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects))

@@ -146,7 +146,7 @@ impl World {
 }
 
 fn times(count: u32) -> Reruns {
-    Reruns { count: Some(count), most_tests: 100 }
+    Reruns { count: Some(count), most_tests: 100, ..Reruns::default() }
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_failure_is_rerun_once_all_other_tests_have_run() {
 #[test]
 fn a_test_may_have_its_own_number_of_reruns_which_the_runs_overrides() {
     for (count, again) in [(None, vec![1]), (Some(0), vec![])] {
-        let mut world = World::here(Reruns { count, most_tests: 100 }, 1..=1);
+        let mut world = World::here(Reruns { count, most_tests: 100, ..Reruns::default() }, 1..=1);
         world.retries = Some(1);
         world.fails(HERE);
         assert_eq!(world.again(), again);
@@ -357,7 +357,8 @@ fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
 /// Regression: a lost executor's rerun that had just got its verdict was put back, and so leased again.
 #[test]
 fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
-    let mut world = World::new(Reruns { count: Some(1), most_tests: 1 }, ConfirmFailures::All);
+    let mut world =
+        World::new(Reruns { count: Some(1), most_tests: 1, ..Reruns::default() }, ConfirmFailures::All);
     world.join(HERE, 1);
     world.find(1..=1);
     world.fails(HERE);
