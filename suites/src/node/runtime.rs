@@ -188,7 +188,10 @@ mod tests {
         let mut env = BTreeMap::new();
         let flags = words("--expose-gc --require a.js --no_warnings --allow-natives-syntax --title=a_b");
         let args = deno.args(&flags, false, &mut env).join(" ");
-        assert_eq!(args, "run -A --quiet --unsafe-proto --v8-flags=--expose-gc,--allow-natives-syntax");
+        assert_eq!(
+            args,
+            "run -A --quiet --unsafe-proto --unstable-detect-cjs --v8-flags=--expose-gc,--allow-natives-syntax"
+        );
         assert_eq!(env["NODE_OPTIONS"], "--no-warnings --title=a_b");
         assert_eq!(deno.args(&[], true, &mut env)[0], "test");
         assert_eq!(Runtime::default().args(&flags, true, &mut env), flags);
