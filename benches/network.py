@@ -102,6 +102,20 @@ class Bench:
             work = next(port for port in status["ports"] if port["name"] == "Work")
             self.peers.append((home, work["address"], status["pid"]))
 
+    def start_own_daemon(self):
+        """Starts this machine's daemon, and waits until it can use all peers."""
+        statuses = [json.loads(self.peerd(home, "status", "--json")) for home, _, _ in self.peers]
+        seeds = [port["address"] for status in statuses for port in status["ports"] if port["name"] == "Status"]
+        settings = [f"{port}.address=127.0.0.1:0" for port in ("local", "work", "status")]
+        settings += ["discovery.enabled=false", f"discovery.peers={json.dumps(seeds)}"]
+        self.peerd(self.own, "start", "--allow-root", *(word for set in settings for word in ("--set", set)))
+        self.peers.append((self.own, None, json.loads(self.peerd(self.own, "status", "--json"))["pid"]))
+        for _ in range(300):
+            if self.peerd(self.own, "peers").count("not usable") == 0:
+                return
+            time.sleep(0.1)
+        sys.exit(self.peerd(self.own, "peers"))
+
     def stop_peers(self):
         for home, _, pid in self.peers:
             if os.path.exists(f"/proc/{pid}"):

@@ -13,6 +13,7 @@ ready for the first lease); "the run" is the whole command, with one small test.
 
 import argparse
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -28,19 +29,22 @@ NEAR, FAR = "10.213.7.1", "10.213.7.2"
 NEAR_INTERFACE = f"a{os.getpid()}"
 
 
-def make_tree(source, root, files):
+def make_tree(source, root, files, data):
     """A tree with mjsunit as the suite, and as many files of test262 as it takes to reach `files` files."""
     shutil.copytree(os.path.join(source, "test/mjsunit"), os.path.join(root, "test/mjsunit"), symlinks=True)
     with open(os.path.join(root, "test/mjsunit/flotilla-small.js"), "w") as small:
         small.write("print(1);\n")
+    # Its conditions need the rest of its tree.
+    with open(os.path.join(root, "test/mjsunit/mjsunit.status"), "w") as status:
+        status.write("[]\n")
     count = sum(len(names) for _, _, names in os.walk(root))
-    for directory, below, names in os.walk(os.path.join(source, "test/test262/data/test")):
+    for directory, below, names in os.walk(data):
         below.sort()
         for name in sorted(names):
             if count >= files:
                 break
             path = os.path.join(directory, name)
-            place = os.path.join(root, "data", os.path.relpath(path, source))
+            place = os.path.join(root, "data", os.path.relpath(path, data))
             os.makedirs(os.path.dirname(place), exist_ok=True)
             shutil.copyfile(path, place)
             count += 1
@@ -139,11 +143,22 @@ class Machines:
         command = [os.path.join(self.binaries, "peerd"), "--home", home, *words]
         return subprocess.run(command, check=True, capture_output=True, text=True, env=self.environment).stdout
 
+    def command(self, root):
+        return [os.path.join(self.binaries, "runner"), "--home", self.own, "--root", root, "--no-config",
+                   "--shell", "builtin", "--inputs", "data", "--inputs", "test/mjsunit", "--local-jobs", "0", "--peer", self.address, "-p", "plain",
+                   "mjsunit/flotilla-small"]
+
+    def from_link_to_test(self, root):
+        """Seconds from the dial to the start of the first test, by the run's events."""
+        lines = subprocess.check_output([*self.command(root), "--events", "-"], env=self.environment, stderr=subprocess.DEVNULL)
+        events = [json.loads(line) for line in lines.splitlines()]
+        asked = next(event for event in events if event.get("part") == "asked")
+        started = next(event for event in events if event["type"] == "test_started")
+        return (started["elapsed_ns"] - asked["elapsed_ns"]) / 1e9
+
     def run(self, root):
         """Seconds until the peer has joined and for the whole command, and what the runner printed about it."""
-        command = [os.path.join(self.binaries, "runner"), "--home", self.own, "--root", root, "--no-config",
-                   "--shell", "builtin", "--local-jobs", "0", "--peer", self.address, "-p", "plain",
-                   "mjsunit/flotilla-small"]
+        command = self.command(root)
         began = time.monotonic()
         child = subprocess.Popen(command, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                  stderr=subprocess.STDOUT, text=True)
@@ -174,7 +189,7 @@ def main():
     with tempfile.TemporaryDirectory(dir=args.scratch) as scratch, link(args.link) as (inside, address):
         root = os.path.join(scratch, "tree")
         os.mkdir(root)
-        count, size = make_tree(args.tree, root, args.files)
+        count, size = make_tree(args.tree, root, args.files, os.path.join(args.tree, "test/test262/data/test"))
         print(f"{count} files, {size / 1e6:.1f} MB, {args.link or 'loopback'}")
         rows = []
         for run in range(args.runs):
@@ -191,7 +206,7 @@ def main():
                 again, again_run, said_again = machines.run(root)
             finally:
                 machines.close()
-            transfer = float(re.search(r"([0-9.]+) s$", said).group(1))
+            transfer = float(re.search(r"([0-9.]+) s\)?$", said).group(1))
             rows.append((by_tar, first, by_tar / first, transfer, again, again_run))
             print(f"tar {by_tar:.2f} s, first {first:.2f} s ({100 * by_tar / first:.0f} %), of that on the link "
                   f"{transfer:.1f} s; again {again:.2f} s, the run {again_run:.2f} s  | {said} | {said_again}", flush=True)

@@ -110,7 +110,7 @@ def measure(options, tree, work):
            lambda x: x[0] * 1000, "ms", "<= 30 ms")
     single("one test: `intl/date-format/en-format-range-to-parts`", runner("intl/date-format/en-format-range-to-parts"),
            lambda x: x[0] * 1000, "ms", "")
-    first_test(options, tree, work, common)
+    first_test(options, work, common)
     measuring.compile_c(PEAK, work / "peak")
 
     def peak(*args):
@@ -126,11 +126,11 @@ def measure(options, tree, work):
         single("time of the same", runner("--list", "--variants=exhaustive", "test262"), lambda x: x[0], "s", "")
 
 
-def first_test(options, tree, work, common):
-    """The time from the runner's start to the start of its first test in the default group of the tree."""
+def marking_build(out, work):
+    """Returns a build like `out` whose engine notes when it first starts."""
     marking = work / "marking"
     marking.mkdir()
-    shutil.copy(work / "out" / "v8_build_config.json", marking)
+    shutil.copy(out / "v8_build_config.json", marking)
     mark = (
         '#include <fcntl.h>\n#include <stdio.h>\n#include <time.h>\n#include <unistd.h>\n'
         'int main(void) {\n'
@@ -143,19 +143,26 @@ def first_test(options, tree, work, common):
         '}\n')
     measuring.compile_c(mark, marking / "d8")
     shutil.copy(marking / "d8", marking / "inspector-test")
-    values = []
-    for i in range(options.runs + 1):
-        (work / "first").unlink(missing_ok=True)
-        start = time.clock_gettime(time.CLOCK_MONOTONIC)
-        command = [trees.RUNNER, *common, "--outdir", marking, "-j2", "d8_default", "inspector"]
-        process = subprocess.Popen(command, cwd=tree, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        while not (work / "first").exists() or not (work / "first").read_text():
-            if process.poll() is not None:
-                sys.exit("the run ended without starting a test")
-        process.terminate()
-        process.wait()
-        if i:
-            values.append((float((work / "first").read_text()) - start) * 1000)
+    return marking
+
+
+def until_first_test(command, work):
+    """The milliseconds from the start of a runner on that build to the start of its first test, in the default group."""
+    (work / "first").unlink(missing_ok=True)
+    start = time.clock_gettime(time.CLOCK_MONOTONIC)
+    process = subprocess.Popen([*command, "d8_default", "inspector"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    while not (work / "first").exists() or not (work / "first").read_text():
+        if process.poll() is not None:
+            sys.exit("the run ended without starting a test")
+        time.sleep(0.02)
+    process.terminate()
+    process.wait()
+    return (float((work / "first").read_text()) - start) * 1000
+
+
+def first_test(options, work, common):
+    command = [trees.RUNNER, *common, "--outdir", marking_build(work / "out", work), "-j2"]
+    values = [until_first_test(command, work) for _ in range(options.runs + 1)][1:]
     print(f"| first test starts (debugger mjsunit webkit message intl inspector) | {statistics.median(values):.1f} ms "
           f"| {max(values):.1f} ms | <= 100 ms |", flush=True)
 

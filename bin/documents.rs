@@ -38,6 +38,11 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
             runner::history_command::HistoryCommand::command(),
         ),
         ("runner why", vec![runner::why::WhyCommand::OPTIONS], runner::why::WhyCommand::command()),
+        (
+            "runner worker",
+            vec![runner::worker::WorkerCommand::OPTIONS],
+            runner::worker::WorkerCommand::command(),
+        ),
         ("runner runs", runner::runs::DECLARED.to_vec(), runner::runs::command()),
         ("runner diff", vec![runner::diff::Diff::OPTIONS], runner::diff::Diff::command()),
         (
@@ -71,8 +76,9 @@ fn ids(command: &Command) -> BTreeSet<String> {
 #[test]
 fn every_option_of_every_command_was_declared_with_a_class() {
     for (name, declared, command) in commands() {
-        let declared: BTreeSet<String> =
-            declared.iter().flat_map(|items| all(items)).map(|option| option.field.to_owned()).collect();
+        // Only files have tables.
+        let declared = declared.iter().flat_map(|items| all(items)).filter(|option| !option.rule.table);
+        let declared: BTreeSet<String> = declared.map(|option| option.field.to_owned()).collect();
         assert_eq!(ids(&command), declared, "{name}");
     }
 }
@@ -93,7 +99,7 @@ fn options_have_the_class_of_the_worst_that_they_can_do() {
         (Class::Program, "runner", "extra_flags expectations sancov_dir profile"),
         (Class::Program, "peerd", "set home allow_root"),
         (Class::Program, "peerd.toml", "env"),
-        (Class::Secret, "runner", "env inputs"),
+        (Class::Secret, "runner", "env inputs launch remote"),
         (Class::Network, "runner", "peer network no_network home"),
         (Class::Network, "peerd", "key"),
         (Class::Network, "peerd.toml", "address"),

@@ -23,7 +23,7 @@ pub fn shell_command(program: &Path) -> Vec<OsString> {
 
 /// Runs the built-in shell with the words after `runner shell`.
 pub fn run_shell(words: &[OsString]) -> ExitCode {
-    ExitCode::from(shell::run(words.iter().cloned()))
+    ExitCode::from(shell::run(words))
 }
 
 /// Returns the words that start `program` as the reaper, without the run's id, which follows them.

@@ -67,6 +67,8 @@ fn passed(case: TestCase, duration: Duration) -> LeaseResult {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     LeaseResult::Judged(Box::new(Judged::of(case, output, Judgement { outcome: Outcome::Pass, why: None })))
 }

@@ -10,6 +10,9 @@ use super::declare::{Declared, Item, all};
 /// The prefix of our environment variables.
 pub const PREFIX: &str = "FLOTILLA_";
 
+/// The section whose tables are nested.
+const NESTED: &str = "runner";
+
 /// A section of a file, or a whole file without sections.
 #[derive(Clone, Copy, Debug)]
 pub struct Section {
@@ -58,6 +61,11 @@ impl SettingKey {
         if key.section == "log" {
             key.entry = key.entry.map(|entry| entry.to_ascii_lowercase());
         }
+        // The runner's tables have keys and tables like a file: FLOTILLA_RUNNER__LAUNCH__SSH__HOSTS.
+        if key.section == NESTED {
+            key.entry =
+                key.entry.map(|entry| entry.to_ascii_lowercase().replace("__", ".").replace('_', "-"));
+        }
         Some(key)
     }
 
@@ -103,6 +111,9 @@ impl SettingKey {
     fn around(&self, value: Value) -> Table {
         let inside = |name: &str, value| Value::Table(Table::from_iter([(name.to_owned(), value)]));
         let value = match &self.entry {
+            Some(entry) if self.section == NESTED => {
+                entry.rsplit('.').fold(value, |value, name| inside(name, value))
+            }
             Some(entry) => inside(entry, value),
             None => value,
         };

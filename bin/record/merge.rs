@@ -46,7 +46,10 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         merger.heads.push(next_of_whole(part)?);
     }
     merger.parts = parts;
-    add(store, &mut || merger.next_line())
+    let merged = add(store, &mut || merger.next_line());
+    // Only the end of a log shows that its run goes on, which explains more than any other error.
+    let running = |part: &mut RunReader| part.play(&mut |_| {}).ok().and_then(|()| part.check_ended().err());
+    merged.map_err(|error| merger.parts.iter_mut().find_map(running).unwrap_or(error))
 }
 
 /// Makes a record of all lines, or none.

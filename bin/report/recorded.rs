@@ -186,6 +186,8 @@ pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestRepor
         memory: Memory { max_rss: 40 << 20, max_vms: 1 << 30 },
         left_behind: Vec::new(),
         started: Some(SystemTime::UNIX_EPOCH + START),
+        cached: false,
+        warmth: None,
     };
     TestReport {
         test: CaseId(test),

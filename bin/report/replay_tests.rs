@@ -174,7 +174,7 @@ prop_compose! {
     ) -> Output {
         let left_behind = Vec::from_iter(left.map(|name| LeftBehind { name, pid: 7 }));
         let (memory, started) = (Memory { max_rss, max_vms }, started.map(|since| SystemTime::UNIX_EPOCH + since));
-        Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started }
+        Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, cached: false, warmth: None }
     }
 }
 

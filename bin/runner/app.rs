@@ -18,6 +18,7 @@ use crate::runner::cli::{Cli, command_line};
 use crate::runner::config::{self, RunnerConfig, Sources};
 use crate::runner::data::Lacking;
 use crate::runner::debugger;
+use crate::runner::elsewhere::CacheMode;
 use crate::runner::error::AppError;
 use crate::runner::history::{self, History, LastRun};
 use crate::runner::left_out::{self, LeftOut};
@@ -82,7 +83,7 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
         let signals = SignalWatch::start(signals::exit_code)?;
         return once(&cli, &settings, &root, &chosen, only, &Purpose::Debug(debugger, signals));
     }
-    if cli.lists() {
+    if cli.lists() || cli.shows_peers {
         SignalWatch::start(signals::exit_code)?.arm();
         return once(&cli, &settings, &root, &chosen, only, &Purpose::Look);
     }
@@ -166,6 +167,16 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
     node::complete(&mut settings, root);
     if cli.special.is_stress() {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(0));
+    }
+    let (launch, remote) = (settings.launch.get_or_insert_default(), settings.remote.get_or_insert_default());
+    cli.elsewhere.apply(launch, remote);
+    cli.elsewhere.warnings(launch, remote).into_iter().for_each(tell);
+    settings.no_network &= !cli.elsewhere.names_any();
+    if let Some(remote) =
+        settings.remote.as_mut().filter(|_| cli.control.until_fail || cli.special.is_stress())
+    {
+        // These tests are meant to run again.
+        remote.cache = Some(CacheMode::Off);
     }
     if cli.special.no_capture {
         (settings.jobs, settings.local_jobs) = (Some(1), None);
@@ -317,6 +328,9 @@ fn once(
         left_out::skipped_by_name(&tree);
     }
     let rerun = rerun.map(|last| again::in_tree(last, &tree));
+    if cli.shows_peers {
+        return Ok(run::show_peers(settings, &tree, root, cli.home.clone())?);
+    }
     if matches!(purpose, Purpose::Look) {
         let keys = rerun.as_ref().map(LastRun::keys);
         let selected = list::Selected { keys: keys.as_ref(), names: &printed_names };
@@ -355,6 +369,7 @@ fn once(
         history,
         logs,
         shard: options.shard,
+        warm: options.warm,
         framework: options.framework,
         left_out: Some(Box::new(LeftOut {
             tree: Arc::clone(&tree),

@@ -11,6 +11,7 @@ use crate::runner::build_flags::BuildFlags;
 use crate::runner::builds::Builds;
 use crate::runner::choosing::Choosing;
 use crate::runner::control::Control;
+use crate::runner::elsewhere::ElsewhereOptions;
 use crate::runner::legacy::Legacy;
 use crate::runner::node::Node;
 use crate::runner::settings::{Framework, ListFormat, Settings};
@@ -34,6 +35,8 @@ Subcommands:
   runs           List, replay, compare and exchange recorded runs
   history        Show durations, flaky tests and changed outcomes of earlier runs
   diff           Compare the results of two runs
+  peers          Show the machines that a run with these options would use, and why not
+  worker         Run tests for another runner (see --launch)
   shell          Run scripts in the built-in shell
   completions    Print completions for a shell
   man            Write manual pages
@@ -56,7 +59,7 @@ options! {
     #[command(
         name = "runner",
         version = manual::version(),
-        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|diff|shell|completions|man|help ...",
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|diff|peers|worker|shell|completions|man|help ...",
         max_term_width = 110,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.
@@ -134,6 +137,14 @@ options! {
         /// Options that runner.toml may set as well.
         [group] #[command(flatten)]
         pub settings: Settings,
+
+        /// Options for ssh, Slurm and Remote Execution.
+        [group] #[command(flatten)]
+        pub elsewhere: ElsewhereOptions,
+
+        /// Whether this is the command line of `runner peers`.
+        [none] #[arg(skip)]
+        pub shows_peers: bool,
 
         /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
         [harmless] #[arg(long, help_heading = "Output")]

@@ -10,7 +10,7 @@ use crate::helper_process::run_shell;
 use crate::manual::{self, CompletionsArgs, ManArgs, PagesError};
 use crate::runner::cli::Cli;
 use crate::runner::subcommand::SubcommandError;
-use crate::runner::{diff, history_command, runs, why};
+use crate::runner::{app, diff, history_command, logging, runs, why, worker};
 
 /// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns. `--help` has every option.
 pub const BRIEF: &str = "\
@@ -30,9 +30,9 @@ TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
 --list                      list tests instead of running them
 --rerun-failed              run only tests that failed last time
 --expectations FILE         read known failures from FILE
+--ssh HOST,...              also run tests on these machines
 --no-network                do not run tests on other machines (see peerd)
 -p STYLE                    progress style: bar, plain, verbose, dots ...
--v                          print each command
 --junitout FILE             write a JUnit report
 --json-test-results FILE    write all results as JSON, for runner diff
 --help                      print all options
@@ -58,6 +58,8 @@ pub fn run(words: Vec<OsString>) -> ExitCode {
         "runs" => return ExitCode::from(runs::main(words)),
         "history" => return ExitCode::from(history_command::main(words)),
         "diff" => return ExitCode::from(diff::main(words)),
+        "peers" => return ExitCode::from(peers(words)),
+        "worker" => return ExitCode::from(worker::main(words)),
         "shell" => return run_shell(rest),
         "completions" => {
             let script = manual::completions(whole(), parse::<CompletionsArgs>(&words).shell);
@@ -91,11 +93,40 @@ pub fn whole() -> Command {
         about("runs", runs::command()),
         about("history", history_command::command()),
         about("diff", diff::command()),
+        about("peers", peers_command()),
+        about("worker", worker::WorkerCommand::command()),
         Command::new("shell").about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
         about("completions", of::<CompletionsArgs>()).about("Prints completions for a shell"),
         about("man", of::<ManArgs>()).about("Writes manual pages to a directory"),
         Command::new("help").about("Prints help for runner or for one of these commands"),
     ])
+}
+
+/// The command line of `runner peers`: that of a run. Its help shows only the options that choose machines.
+pub fn peers_command() -> Command {
+    const SHOWN: [&str; 2] = ["Other machines", "ssh, Slurm and Remote Execution"];
+    Cli::command()
+        .name("runner peers")
+        .bin_name("runner peers")
+        .override_usage("runner peers [OPTIONS] [TESTS]...")
+        .about("Shows the machines that a run with these options would use, and why not")
+        .after_help(
+            "Any option of a run can be given. Each machine is asked, but gets no inputs and no tests; --slurm submits no job,\n\
+             but the commands of --launch are run.\n\n\
+             Exit codes:\n  0  all machines that the run would ask can be used\n  1  some cannot\n  2  an invalid option, or no tree\n  \
+             5  the tree cannot be read",
+        )
+        .mut_args(|arg| {
+            let is_shown = !arg.is_hide_set() && arg.get_help_heading().is_some_and(|it| SHOWN.contains(&it));
+            arg.hide(!is_shown)
+        })
+}
+
+fn peers(words: Vec<OsString>) -> u8 {
+    let cli =
+        Cli::from_arg_matches(&peers_command().get_matches_from(words)).unwrap_or_else(|error| error.exit());
+    logging::start();
+    app::main(Cli { shows_peers: true, ..cli })
 }
 
 fn of<A: Args>() -> Command {

@@ -11,6 +11,7 @@ use toml::{Table, Value};
 
 use crate::options::{ConfigError, Declares, Section, environment, hint_for, lay};
 use crate::runner::config_file::ConfigFile;
+use crate::runner::credentials;
 use crate::runner::settings::Settings;
 use crate::runner::tree_config::{TreeRights, notable};
 
@@ -80,7 +81,8 @@ pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let mut layers: Vec<Table> = files.iter().map(|file| section(file.settings.clone())).collect();
     let Sources { root, variables, options, .. } = sources;
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
-    let (variables, warnings) = environment(SECTIONS, foreign, variables, check)?;
+    let (variables, warnings) =
+        environment(SECTIONS, foreign, variables, check).map_err(credentials::without_values)?;
     for layer in variables {
         // Cannot fail: `check` has read the layer.
         let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else { continue };
@@ -89,6 +91,7 @@ pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     }
     layers.push(layer_of(&from_here(options)?, is_given)?);
     let from_tree = from_tree(&files, &layers);
+    credentials::keep_with_their_server(&mut layers, SECTION);
     let Sections { runner: settings } = lay(SECTIONS, layers)?;
     // The tests of an earlier run may have written the file, with any mode.
     if settings.sandbox && files.iter().any(|file| file.of_tree && file.settings.contains_key("inputs")) {

@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use toml::{Table, Value};
 
 use crate::options::{ConfigError, parse};
+use crate::runner::credentials;
 use crate::runner::owners::owner;
 use crate::runner::settings::Settings;
 
@@ -46,7 +47,9 @@ impl ConfigFile {
         }
         let Some((file, found)) = opened.map_err(unreadable)? else { return Ok(None) };
         let text = io::read_to_string(file.take(MOST_BYTES)).map_err(unreadable)?;
-        let (typed, mut settings) = parse::<Settings>(&path, &text)?;
+        let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
+            if credentials::are_in(&text) { credentials::without_values(error) } else { error }
+        })?;
         let checked = std::iter::once(&typed).chain(typed.profiles.settings()).try_for_each(Settings::check);
         checked.map_err(|detail| ConfigError::Content { path: path.clone(), detail: detail.into() })?;
         let profiles = match settings.remove("profile") {

@@ -16,6 +16,7 @@ use flotilla_messages::{Cases, RunEnd, history_key};
 use flotilla_suites::{Description, Products, Repeats};
 
 use crate::record::RecordStore;
+use crate::runner::directories::cache_directory;
 use crate::runner::recording::secrets;
 use crate::runner::settings::Settings;
 use crate::runner::test_id::Name;
@@ -237,15 +238,6 @@ pub fn programs(engines: &str, root: &Path) -> impl Iterator<Item = Option<PathB
         let program = if engine == BUILTIN { std::env::current_exe().ok() } else { Some(root.join(engine)) };
         program.filter(|program| program.is_file())
     })
-}
-
-/// `$XDG_CACHE_HOME/flotilla`, else `~/.cache/flotilla`.
-pub fn cache_directory() -> Option<PathBuf> {
-    let base = std::env::var_os("XDG_CACHE_HOME")
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute())
-        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))?;
-    Some(base.join("flotilla"))
 }
 
 /// The name of a configuration: architecture and mode where they mean something, engine, and everything else that changes

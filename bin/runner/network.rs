@@ -17,7 +17,7 @@ use flotilla_actors::run::scheduler::INFRA_RETRIES;
 use flotilla_actors::trust::identity::{Home, Identity};
 
 use flotilla_actors::run::PeersOptions;
-use flotilla_actors::run::proxy::{PeerNames, Target};
+use flotilla_actors::run::proxy::{PeerNames, Reach, Target};
 use flotilla_actors::trust::{Ledger, Policy};
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
@@ -29,6 +29,8 @@ use flotilla_suites::{Inputs, Outside, Products, RESERVED, is_node};
 use tokio::task::JoinHandle;
 
 use crate::host;
+use crate::runner::directories::cache_directory;
+use crate::runner::elsewhere::{Executors, credentials};
 use crate::runner::jobs::affordable_peers;
 use crate::runner::settings::Settings;
 
@@ -38,8 +40,6 @@ const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
 const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the first test waits for durations from the daemon.
 const DURATIONS_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long a run lasts before it asks peers, in seconds; the default of `--network-min-seconds`.
-const DEFAULT_MIN_SECONDS: u32 = 3;
 /// The default of `--peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
 /// The default of `--infra-wait`, in seconds.
@@ -54,6 +54,8 @@ pub struct Network {
     pub peers: Option<PeersOptions>,
     /// Why none may be used.
     pub why_not: Option<NoPeers>,
+    /// Why only workers and the gateway are used, and no peers with daemons.
+    pub why_no_daemons: Option<NoPeers>,
     /// Machines that the daemon knows but the run cannot use, with the reasons.
     pub unusable: Vec<PeerNews>,
     /// The session with the local daemon, which holds this run's claim on job slots and reports changes of peers.
@@ -94,13 +96,15 @@ pub struct Request<'a> {
     pub jobs: usize,
     /// Whether the run writes expected files: then only what tests print on this machine counts.
     pub writes_expected: bool,
+    /// The executors that the run starts or calls itself.
+    pub executors: Executors,
 }
 
 impl Network {
     /// Looks for peers, and claims job slots from the local daemon.
-    pub async fn find(request: &Request<'_>) -> Self {
+    pub async fn find(request: Request<'_>) -> Self {
         let mut network = Self::default();
-        match network.find_peers(request).await {
+        match network.find_peers(&request).await {
             Ok(_) if request.writes_expected => {
                 network.why_not =
                     Some(NoPeers::new("expected files are updated from the output on this machine", false));
@@ -157,7 +161,34 @@ impl Network {
         if settings.no_network {
             return Err(NoPeers::new("--no-network is set", true));
         }
-        let asked_for = settings.network || !settings.peer.is_empty() || request.jobs == 0;
+        let has_others = !request.executors.targets.is_empty();
+        let (found, is_expected) = match self.find_daemons(request, has_others).await {
+            Ok(found) => found,
+            Err(why) if has_others => {
+                self.why_no_daemons = Some(why);
+                let cache =
+                    cache_directory().unwrap_or_else(|| request.root.join(".flotilla")).join("inputs");
+                // If this fails, so does saving the cache, which says why.
+                let _ = cache.parent().map(std::fs::create_dir_all);
+                let identity = Arc::new(Identity::anonymous());
+                (
+                    Found { targets: Vec::new(), trusted: Vec::new(), others_join: false, identity, cache },
+                    false,
+                )
+            }
+            Err(why) => return Err(why),
+        };
+        self.options(request, found).map_err(|why| NoPeers::new(why, is_expected && !has_others))
+    }
+
+    /// Finds the peers that have daemons. Also returns whether the user does not count on them.
+    async fn find_daemons(
+        &mut self,
+        request: &Request<'_>,
+        has_others: bool,
+    ) -> Result<(Found, bool), NoPeers> {
+        let settings = request.settings;
+        let asked_for = settings.network || !settings.peer.is_empty() || request.jobs == 0 && !has_others;
         let named = request.home.is_some();
         let Some(home) = Home::find(request.home.clone()) else {
             return Err(NoPeers::new("no home directory found", !asked_for));
@@ -167,13 +198,13 @@ impl Network {
             let hint = format!("no identity in {}: create one with `peerd setup`", home.path().display());
             return Err(NoPeers::new(hint, !asked_for && !named));
         }
-        let identity = home.identity().map_err(|error| error.to_string())?;
-        let found = self.usable_peers(request, &home, &identity, asked_for).await?;
+        let identity = Arc::new(home.identity().map_err(|error| error.to_string())?);
+        let found = self.usable_peers(request, &home, identity, asked_for).await?;
         if !asked_for && !cfg!(target_os = "linux") {
             return Err(NoPeers::new("on this system, peers are used only with --network", true));
         }
         let is_expected = found.targets.is_empty() && !asked_for;
-        self.options(request, &home, identity, found).map_err(|why| NoPeers::new(why, is_expected))
+        Ok((found, is_expected))
     }
 
     /// Finds out which peers can be used.
@@ -181,13 +212,14 @@ impl Network {
         &mut self,
         request: &Request<'_>,
         home: &Home,
-        identity: &Identity,
+        identity: Arc<Identity>,
         asked_for: bool,
     ) -> Result<Found, NoPeers> {
         let named = &request.settings.peer;
         let is_needed = named.is_empty() && (asked_for || request.settings.network_min_seconds == Some(0));
         let patience = if is_needed { NEEDED_DAEMON_TIMEOUT } else { DAEMON_TIMEOUT };
-        let asked = self.ask_daemon(home, identity, request.jobs, patience).await;
+        let asked = self.ask_daemon(home, &identity, request.jobs, patience).await;
+        let cache = home.path().join("data/inputs");
         if !named.is_empty() {
             // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
             if let Err(DaemonUnavailable { reason, .. }) = asked {
@@ -197,7 +229,7 @@ impl Network {
             for peer in named {
                 targets.push(named_peer(peer).await?);
             }
-            return Ok(Found { targets, trusted: trusted(home)?, others_join: false });
+            return Ok(Found { targets, trusted: trusted(home)?, others_join: false, identity, cache });
         }
         let peers = match asked {
             Ok(peers) => peers,
@@ -223,36 +255,36 @@ impl Network {
         if targets.is_empty() && (asked_for || !reasons.is_empty()) {
             notice!("runner: no usable peers yet{reasons}; peers join the run as soon as they are usable");
         }
-        Ok(Found { targets, trusted: Vec::new(), others_join })
+        Ok(Found { targets, trusted: Vec::new(), others_join, identity, cache })
     }
 
     /// The options for a run on these peers.
-    fn options(
-        &mut self,
-        request: &Request<'_>,
-        home: &Home,
-        identity: Identity,
-        mut found: Found,
-    ) -> Result<PeersOptions, String> {
+    fn options(&mut self, request: &Request<'_>, mut found: Found) -> Result<PeersOptions, String> {
         let settings = request.settings;
         let inputs = request.tree.inputs().map_err(|bound| bound.to_string())?;
         let (engine, libraries) = engine(request.root, &inputs)?;
-        let affordable = affordable_peers(request.jobs, found.targets.len()).min(found.targets.len());
+        let Executors { targets, launch, gateway } = &request.executors;
+        found.targets.splice(..0, targets.iter().cloned());
+        // A worker has three pipes instead of a socket.
+        let affordable =
+            affordable_peers(request.jobs, found.targets.len() + targets.len()).min(found.targets.len());
         self.unusable.extend(found.targets.drain(affordable..).map(|target| PeerNews {
             peer: target.name,
             part: PeerPart::Idle { reason: "the limit of open files allows no more peers".into() },
         }));
-        let at_once = !settings.peer.is_empty() || request.jobs == 0;
-        let default = if at_once { 0 } else { DEFAULT_MIN_SECONDS };
+        let at_once = !settings.peer.is_empty() || !targets.is_empty() || request.jobs == 0;
+        let after = settings.network_min_seconds.or(at_once.then_some(0));
         Ok(PeersOptions {
-            identity: Arc::new(identity),
+            identity: found.identity,
             peers: found.targets,
+            launch: launch.clone(),
+            gateway: gateway.clone(),
             others_join: found.others_join,
             trusted: found.trusted,
-            after: Duration::from_secs(settings.network_min_seconds.unwrap_or(default).into()),
+            after: after.map(|seconds| Duration::from_secs(seconds.into())),
             engine,
-            inputs: selection(request.root, inputs, libraries, &settings.inputs),
-            cache: home.path().join("data/inputs"),
+            inputs: selection(request.root, inputs, libraries, settings),
+            cache: found.cache,
             env: variables(&settings.env, request.tree.keeps_lang()),
             timeout: Duration::from_secs(settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into()),
             infra_retries: settings.infra_retries.unwrap_or(INFRA_RETRIES),
@@ -308,6 +340,9 @@ struct Found {
     trusted: Vec<Fingerprint>,
     /// Whether further peers may join later.
     others_join: bool,
+    identity: Arc<Identity>,
+    /// The file that keeps the digests of inputs.
+    cache: PathBuf,
 }
 
 /// Why the daemon did not return its peers.
@@ -357,7 +392,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
 async fn named_peer(name: &str) -> Result<Target, String> {
     let address = host::look_up(name, WORK_PORT).await;
     let address = address.map_err(|why| format!("cannot look up {name} (--peer): {why}"))?;
-    Ok(Target { name: name.to_owned(), address, key: None })
+    Ok(Target { name: name.to_owned(), reach: Reach::Port(address), key: None })
 }
 
 /// The keys that this machine trusts, read from disk.
@@ -399,6 +434,7 @@ fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String>
         }
     }
     let native = Native {
+        arch: survey.foreign_arch.unwrap_or(std::env::consts::ARCH).into(),
         versions: survey.versions,
         level: survey.level,
         probes: inputs.probes.clone(),
@@ -418,12 +454,13 @@ pub fn library_path(root: &Path) -> Vec<PathBuf> {
     std::env::split_paths(&value).map(|dir| root.join(dir)).collect()
 }
 
-fn selection(root: &Path, inputs: Inputs, libraries: Vec<Placed>, more: &[PathBuf]) -> Selection {
+fn selection(root: &Path, inputs: Inputs, libraries: Vec<Placed>, settings: &Settings) -> Selection {
     let engine = |place: PathBuf| Placed { source: root.join(&place), place };
     let outside = |Outside { source, place }| Placed { source, place };
     Selection {
         root: root.to_owned(),
-        chosen: inputs.chosen.into_iter().chain(more.iter().cloned()).collect(),
+        chosen: inputs.chosen.into_iter().chain(settings.inputs.iter().cloned()).collect(),
+        withheld: credentials(settings.remote.as_ref(), root),
         placed: inputs
             .engines
             .into_iter()

@@ -17,6 +17,7 @@ use crate::helper_process::reaper_command;
 use crate::runner::builds::{self, Choice};
 use crate::runner::cli::Cli;
 use crate::runner::config::BUILTIN;
+use crate::runner::directories::cache_directory;
 use crate::runner::environment;
 use crate::runner::error::AppError;
 use crate::runner::history;
@@ -55,6 +56,7 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Opt
         listings: listings(cli, settings, root),
         lists: cli.lists(),
         features: cli.test262.features.clone(),
+        warm: cli.test262.warming(),
         framework: match cli.framework {
             None | Some(settings::Framework::Default | settings::Framework::StandardRunner) => {
                 Framework::Standard
@@ -153,6 +155,8 @@ pub fn options(root: &Path, settings: &Settings, tests: Vec<String>) -> Options 
         shell_dir: settings.shell_dir.clone(),
         host: settings.host.clone(),
         features: Vec::new(),
+        warm: None,
+        cache: cache_directory().filter(|_| !settings.no_history),
         node: node::options(settings, root),
         framework: Framework::Standard,
     }

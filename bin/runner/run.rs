@@ -18,14 +18,17 @@ use crate::helper_process;
 use crate::record::{Encoder, LogWriter, RunInfo};
 use crate::report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Rerun};
 use crate::runner::control::{ChangingInputs, Control, Flaky};
-use crate::runner::history::{self, History, cache_directory, programs};
+use crate::runner::directories::cache_directory;
+use crate::runner::elsewhere::{CacheMode, Executors};
+use crate::runner::history::{self, History, programs};
 use crate::runner::jobs::{TooFewDescriptors, jobs};
 use crate::runner::network::{Network, NoPeers, Request, library_path};
 use crate::runner::recording::{self, EventLogs, TreeFacts};
 use crate::runner::settings::{Confirm, Settings};
 use crate::runner::signals::SignalWatch;
 use crate::runner::special::Special;
-use crate::runner::{node, reporters, sandbox};
+use crate::runner::warm_watch::WarmWatch;
+use crate::runner::{node, peers, reporters, sandbox};
 
 /// The default number of unexpected outcomes that ends a run, as in V8.
 pub const MAX_FAILURES: u64 = 100;
@@ -49,6 +52,9 @@ pub enum Error {
     /// No tests may run on this machine (`--local-jobs=0`), and no peer can be used.
     #[error("cannot run tests with --local-jobs=0: {0}")]
     Nowhere(String),
+    /// The settings of ssh, Slurm or Remote Execution cannot be followed.
+    #[error("{0}")]
+    Executors(String),
     /// The tests cannot be confined.
     #[error("cannot use --sandbox: {0}")]
     Sandbox(String),
@@ -61,7 +67,7 @@ impl Error {
     /// The exit code: 2 if other options may help, else 5.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Report(_) | Self::Nowhere(_) => 2,
+            Self::Report(_) | Self::Nowhere(_) | Self::Executors(_) => 2,
             Self::Program(_) | Self::Jobs(_) | Self::Sandbox(_) | Self::Run(_) => 5,
         }
     }
@@ -103,6 +109,8 @@ pub struct Run<'a> {
     pub logs: &'a EventLogs,
     /// The shard that `cases` belongs to.
     pub shard: Option<Shard>,
+    /// How tests run in warm engines, if they do.
+    pub warm: Option<flotilla_suites::Warming>,
     /// The runner of V8 whose behaviour is followed.
     pub framework: Framework,
     /// Prints what did not run, before the summary.
@@ -125,12 +133,24 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
     actix_rt::System::new().block_on(async {
         let Run { settings, tree, root, .. } = run;
         let writes_expected = run.special.regenerate_expected_files;
-        let request = Request { home: run.home.take(), settings, tree, root, jobs, writes_expected };
+        let executors = executors(settings, root, &program)?;
+        let cache =
+            settings.remote.as_ref().and_then(|remote| remote.cache).filter(|_| executors.gateway.is_some());
+        if cache.is_some_and(|it| it != CacheMode::Off)
+            && tree.is_v8()
+            && settings.random_seed.unwrap_or(0) == 0
+        {
+            notice!(
+                "runner: warning: --remote-cache finds nothing without --random-seed: each run has a new seed"
+            );
+        }
+        let request =
+            Request { home: run.home.take(), settings, tree, root, jobs, writes_expected, executors };
         let sandbox = match settings.sandbox {
             true => Some(sandbox::options(&request, &program).await.map_err(Error::Sandbox)?),
             false => None,
         };
-        let mut network = find_peers(&request, run.history.as_ref()).await?;
+        let mut network = find_peers(request, run.history.as_ref()).await?;
         let options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
         let mut files = if settings.sandbox { ReportFiles::guarding(root) } else { ReportFiles::default() };
         let mut reporters = reporters(&mut run, &context, &mut files)?;
@@ -166,6 +186,32 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
     })
 }
 
+/// Prints the executors that a run would use. Returns the exit code.
+///
+/// # Errors
+/// [`Error`] if such a run could not start.
+pub fn show_peers(
+    settings: &Settings,
+    tree: &Products,
+    root: &Path,
+    home: Option<PathBuf>,
+) -> Result<u8, Error> {
+    let executors = executors(settings, root, &std::env::current_exe().map_err(Error::Program)?)?;
+    let request =
+        Request { home, settings, tree, root, jobs: jobs(settings)?, writes_expected: false, executors };
+    Ok(actix_rt::System::new().block_on(peers::show(request)).unwrap_or(LOST_REPORT))
+}
+
+/// The workers and the gateway of a run.
+fn executors(settings: &Settings, root: &Path, program: &Path) -> Result<Executors, Error> {
+    if settings.no_network {
+        return Ok(Executors::default());
+    }
+    let (launch, remote) =
+        (settings.launch.clone().unwrap_or_default(), settings.remote.clone().unwrap_or_default());
+    Executors::of(launch, remote, root, program).map_err(Error::Executors)
+}
+
 /// The encoder of the run's event log.
 fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
     let Run { tree, root, settings, .. } = *run;
@@ -187,10 +233,14 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
 }
 
 /// Looks for peers, and exchanges durations with this machine's daemon.
-async fn find_peers(request: &Request<'_>, history: Option<&History>) -> Result<Network, Error> {
+async fn find_peers(request: Request<'_>, history: Option<&History>) -> Result<Network, Error> {
+    let jobs = request.jobs;
     let network = Network::find(request).await;
+    if let Some(NoPeers { reason, is_expected: false }) = &network.why_no_daemons {
+        notice!("runner: paired machines are not used: {reason}");
+    }
     if let Some(NoPeers { reason: why, is_expected: false }) = &network.why_not {
-        if request.jobs == 0 {
+        if jobs == 0 {
             return Err(Error::Nowhere(why.clone()));
         }
         notice!("runner: all tests run on this machine: {why}");
@@ -296,6 +346,7 @@ fn reporters(
     reporters.extend(reporters::of_special_runs(settings, special, tree.repeats(), context, files));
     reporters.extend(reporters::of_test262(settings, tree, root, conformance, files)?);
     reporters.extend(run.left_out.take());
+    reporters.extend(run.warm.take().map(|warming| Box::new(WarmWatch(warming)) as _));
     reporters.extend(reporters::of_github(settings, control, context, files));
     // Nothing is printed after the summary but errors of files.
     reporters.push(reporters::of_ending(settings, tree.repeats(), cases(), run.rerun.clone()));

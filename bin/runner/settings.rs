@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
+use crate::runner::elsewhere::{LaunchTable, RemoteTable};
+
 use crate::runner::control::{ChangingInputs, Flaky};
 use crate::terminal::Color;
 
@@ -204,8 +206,8 @@ options! {
         [network] #[arg(long, value_name = "N", help_heading = "Other machines")]
         pub local_jobs: Option<usize>,
 
-        /// Use peers only in runs that last longer than this, in seconds [default: 3; 0 with --peer or
-        /// --local-jobs=0].
+        /// Use peers only in runs that last longer than this, in seconds [default: as soon as they are expected to
+        /// save time; 0 with --peer or --local-jobs=0].
         [network] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
         pub network_min_seconds: Option<u32>,
 
@@ -339,6 +341,14 @@ options! {
         [path] #[arg(long, value_name = "DIR", help_heading = "Node.js")]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub temp_dir: Option<PathBuf>,
+
+        /// Workers that a run starts: by ssh, by Slurm, or by any command.
+        [secret, table] #[arg(skip)]
+        pub launch: Option<LaunchTable>,
+
+        /// A server of the Remote Execution API.
+        [secret, table] #[arg(skip)]
+        pub remote: Option<RemoteTable>,
 
         /// Profiles by name: further settings, which --profile selects.
         [none] #[arg(skip)] #[serde(rename = "profile", skip_serializing)]

@@ -9,7 +9,8 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_suites::{find_root, has_suite};
 
 /// All subcommands.
-pub const NAMES: [&str; 8] = ["why", "runs", "history", "diff", "shell", "completions", "man", "help"];
+pub const NAMES: [&str; 10] =
+    ["why", "runs", "history", "diff", "peers", "worker", "shell", "completions", "man", "help"];
 /// The first word that makes the next one a subcommand, whatever suites there are.
 const OPTION: &str = "--subcommand";
 
@@ -139,7 +140,7 @@ mod tests {
         for text in ["--subcommand dif", "--subcommand=dif"] {
             let error = find(&words(text), Path::new("/")).unwrap_err().to_string();
             assert!(
-                error.contains("did you mean 'diff'?") && error.contains("history diff shell"),
+                error.contains("did you mean 'diff'?") && error.contains("history diff peers"),
                 "{error}"
             );
         }

@@ -90,9 +90,20 @@ fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
 pub fn notable(layer: &Table, replaced: impl Fn(&str) -> bool) -> Vec<String> {
     let options = all(Settings::OPTIONS).into_iter();
     let notable = options.filter(|option| !matches!(option.class, Class::Harmless | Class::Path));
-    let used = notable.filter(|option| option.rule.append || !replaced(&option.key()));
-    used.filter_map(|option| Some(format!("{} = {}", option.key(), shown(layer.get(&option.key())?))))
-        .collect()
+    let used = notable.filter(|option| option.rule.append || option.rule.table || !replaced(&option.key()));
+    used.filter_map(|option| {
+        Some(format!("{} = {}", option.key(), shown(&without_headers(layer.get(&option.key())?))))
+    })
+    .collect()
+}
+
+/// Headers have credentials, and the line may end up in a public log.
+fn without_headers(value: &Value) -> Value {
+    let mut value = value.clone();
+    if let Some(headers) = value.get_mut("headers") {
+        *headers = "...".into();
+    }
+    value
 }
 
 fn shown(value: &Value) -> String {

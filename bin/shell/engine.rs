@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io::Write as _;
 use std::mem::ManuallyDrop;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use rquickjs::{Context, Ctx, Function, Persistent, Promise, Runtime, Value};
@@ -24,6 +24,9 @@ const STACK_LIMIT_BYTES: usize = 5 << 20;
 /// The memory limit of scripts in bytes; using more is an exception. V8's limit is about the same.
 const MEMORY_LIMIT_BYTES: usize = 2 << 30;
 
+/// The size of the heap at which a fork first collects garbage.
+const FIRST_COLLECTION_BYTES: usize = 2 << 20;
+
 /// Why running ended early.
 enum Stop {
     /// An exception was not caught; it has been reported.
@@ -32,10 +35,9 @@ enum Stop {
     Unreadable,
 }
 
-/// Runs the shell with the words after `runner shell`. Returns the exit code. A script that calls `quit` ends the
-/// process at once.
-pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
-    let options = match args::parse(words) {
+/// Runs a command line. Returns the exit code.
+pub(super) fn run(words: &[OsString]) -> u8 {
+    let options = match args::parse(words.iter().cloned()) {
         Ok(ShellCommand::Run(options)) => options,
         Ok(ShellCommand::Help) => {
             // An error is ignored: printing help to a closed stdout is not a failure.
@@ -47,7 +49,8 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
             return 2;
         }
     };
-    run_groups(options)
+    let options = Rc::new(options);
+    run_groups(None, &options.groups, &options, &Rc::new(Output::new()))
 }
 
 /// The stack that scripts may use, in bytes: at most five eighths of `ulimit -s`, because arguments and environment may
@@ -58,14 +61,18 @@ fn stack_limit() -> usize {
     limit.map_or(STACK_LIMIT_BYTES, |bytes| STACK_LIMIT_BYTES.min(bytes / 8 * 5))
 }
 
-/// Runs each group in its own realm.
-fn run_groups(options: Options) -> u8 {
-    let options = Rc::new(options);
-    let output = Rc::new(Output::new());
+/// Runs each group in its own realm; the first one in `first`, if there is one.
+fn run_groups(
+    mut first: Option<&Realm>,
+    groups: &[Vec<Source>],
+    options: &Rc<Options>,
+    output: &Rc<Output>,
+) -> u8 {
     let mut threw = false;
-    for group in &options.groups {
-        let stop = match Realm::new(Rc::clone(&options), Rc::clone(&output)) {
-            Ok(realm) => realm.run(group),
+    for group in groups {
+        let anew = || Realm::new(Rc::clone(options), Rc::clone(output)).map(|realm| realm.run(group));
+        let stop = match first.take().map_or_else(anew, |realm| Ok(realm.run(group))) {
+            Ok(stop) => stop,
             Err(error) => {
                 notice!("runner shell: cannot start the engine: {error}");
                 Err(Stop::Unreadable)
@@ -85,7 +92,7 @@ fn run_groups(options: Options) -> u8 {
 }
 
 /// A global object with the shell's functions, and the tasks that wait to run in it.
-struct Realm {
+pub(super) struct Realm {
     host: Rc<Host>,
     // Never dropped: the process ends soon anyway, and freeing a heap takes time.
     context: ManuallyDrop<Context>,
@@ -104,10 +111,10 @@ impl Realm {
         runtime.set_host_promise_rejection_tracker(Some(Box::new(move |ctx, promise, reason, handled| {
             tracker.track_rejection(&ctx, promise, reason, handled);
         })));
-        let output = Rc::clone(&host.output);
+        let watched = Rc::clone(&host);
         runtime.set_interrupt_handler(Some(Box::new(move || {
-            output.flush_if_late();
-            false
+            watched.output.flush_if_late();
+            watched.must_give_up()
         })));
         let context = ManuallyDrop::new(Context::full(&runtime)?);
         context.with(|ctx| {
@@ -115,6 +122,27 @@ impl Realm {
             globals::install(&ctx, &host)
         })?;
         Ok(Self { host, context, runtime })
+    }
+
+    /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long, or
+    /// reaches outside.
+    pub(super) fn prepared(options: Options, harness: Option<(PathBuf, String)>) -> Option<Self> {
+        let realm = Self::new(Rc::new(options), Rc::new(Output::held())).ok()?;
+        if let Some((path, source)) = harness {
+            let run =
+                || realm.prepare(&source).and_then(|()| realm.run_script(&path.to_string_lossy(), source));
+            realm.host.in_advance(run)?.ok()?;
+        }
+        // A collection writes to every object, so a fork would copy all their pages.
+        realm.runtime.run_gc();
+        realm.runtime.set_gc_threshold(FIRST_COLLECTION_BYTES);
+        Some(realm)
+    }
+
+    /// Runs the remaining sources in a fork. Returns the exit code.
+    pub(super) fn resume(&self, groups: &[Vec<Source>]) -> u8 {
+        self.host.output.release();
+        run_groups(Some(self), groups, &self.host.options, &self.host.output)
     }
 
     /// Runs the sources in order, then the tasks that they queued.

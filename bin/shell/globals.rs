@@ -4,18 +4,17 @@ use std::io::{self, BufRead as _};
 use std::path::Path;
 use std::rc::Rc;
 
-use rquickjs::function::{Opt, Rest};
-use rquickjs::{ArrayBuffer, Coerced, Ctx, Error, Function, IntoJs, Object, Persistent, Result, Value};
+use rquickjs::function::{Opt, Rest, This};
+use rquickjs::{ArrayBuffer, Coerced, Ctx, Function, IntoJs, Object, Persistent, Result, Value};
 
-use super::host::{Host, define, define_print, printer, read_source, throw};
-use super::output::Output;
+use super::host::{Host, define, define_print, printer, text, throw};
 use super::test262;
 
 /// The result of `version()`.
 const VERSION: &str = "quickjs-ng (rquickjs 0.14)";
 
 /// Defines the functions in the realm's global object.
-pub(super) fn install(ctx: &Ctx<'_>, host: &Rc<Host>) -> Result<()> {
+pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     let globals = ctx.globals();
     let console = Object::new(ctx.clone())?;
     for name in ["log", "info", "debug"] {
@@ -31,16 +30,27 @@ pub(super) fn install(ctx: &Ctx<'_>, host: &Rc<Host>) -> Result<()> {
     define(&globals, "write", printer(host, false, false))?;
     define(&globals, "printErr", printer(host, true, true))?;
     define(&globals, "load", loader(host))?;
-    define(&globals, "read", read)?;
-    define(&globals, "readbuffer", read_buffer)?;
-    let output = Rc::clone(&host.output);
-    define(&globals, "readline", move || read_line(&output))?;
-    define(&globals, "version", || VERSION)?;
-    let output = Rc::clone(&host.output);
-    define(&globals, "quit", move |code: Opt<Coerced<i32>>| -> () {
-        output.flush();
-        std::process::exit(code.0.map_or(0, |code| code.0))
+    let own = Rc::clone(host);
+    define(&globals, "read", move |ctx: Ctx<'js>, path: String, format: Opt<String>| {
+        read(ctx, &own, &path, format)
     })?;
+    let own = Rc::clone(host);
+    define(&globals, "readbuffer", move |ctx: Ctx<'js>, path: String| read_buffer(ctx, &own, &path))?;
+    let own = Rc::clone(host);
+    define(&globals, "readline", move || read_line(&own))?;
+    define(&globals, "version", || VERSION)?;
+    let own = Rc::clone(host);
+    define(&globals, "quit", move |code: Opt<Coerced<i32>>| {
+        if own.may_reach_outside() {
+            own.output.flush();
+            std::process::exit(code.0.map_or(0, |code| code.0));
+        }
+    })?;
+    let own = Rc::clone(host);
+    let random = Function::new(ctx.clone(), move || own.random())?;
+    // Unlike a function of the binding, a bound one is like the engine's own in all that test262 checks.
+    let bound: Function<'js> = random.get::<_, Function<'js>>("bind")?.call((This(random.clone()),))?;
+    globals.get::<_, Object<'js>>("Math")?.set("random", bound.with_name("random")?)?;
     let timers = Rc::clone(host);
     define(&globals, "setTimeout", move |task: Persistent<Function<'static>>| {
         timers.tasks.borrow_mut().push_back(task);
@@ -64,7 +74,7 @@ fn loader<'js>(host: &Rc<Host>) -> impl Fn(Ctx<'js>, Rest<String>) -> Result<()>
     let host = Rc::clone(host);
     move |ctx, paths| {
         for path in paths.0 {
-            let source = read_source(Path::new(&path)).map_err(|error| cannot_load(&ctx, &path, &error))?;
+            let source = text(contents(&ctx, &host, &path)?);
             host.run_script(&ctx, &path, source)?;
         }
         Ok(())
@@ -72,26 +82,25 @@ fn loader<'js>(host: &Rc<Host>) -> impl Fn(Ctx<'js>, Rest<String>) -> Result<()>
 }
 
 /// `read(file[, "binary"])`: the text of a file, or its bytes in an ArrayBuffer.
-fn read<'js>(ctx: Ctx<'js>, path: String, format: Opt<String>) -> Result<Value<'js>> {
+fn read<'js>(ctx: Ctx<'js>, host: &Host, path: &str, format: Opt<String>) -> Result<Value<'js>> {
     if format.0.as_deref() == Some("binary") {
-        return Ok(read_buffer(ctx, path)?.into_value());
+        return Ok(read_buffer(ctx, host, path)?.into_value());
     }
-    let text = read_source(Path::new(&path)).map_err(|error| cannot_load(&ctx, &path, &error))?;
-    text.into_js(&ctx)
+    text(contents(&ctx, host, path)?).into_js(&ctx)
 }
 
-fn read_buffer<'js>(ctx: Ctx<'js>, path: String) -> Result<ArrayBuffer<'js>> {
-    let bytes = std::fs::read(&path).map_err(|error| cannot_load(&ctx, &path, &error))?;
+fn read_buffer<'js>(ctx: Ctx<'js>, host: &Host, path: &str) -> Result<ArrayBuffer<'js>> {
+    let bytes = contents(&ctx, host, path)?;
     ArrayBuffer::new(ctx, bytes)
 }
 
-fn cannot_load(ctx: &Ctx<'_>, path: &str, error: &io::Error) -> Error {
-    throw(ctx, &format!("Error loading file: {path}: {error}"))
+fn contents(ctx: &Ctx<'_>, host: &Host, path: &str) -> Result<Vec<u8>> {
+    host.read(Path::new(path)).map_err(|error| throw(ctx, &format!("Error loading file: {path}: {error}")))
 }
 
 /// `readline()`: the next line of stdin without its newline; `None` at the end of the input.
-fn read_line(output: &Output) -> Option<String> {
-    output.flush();
+fn read_line(host: &Host) -> Option<String> {
+    host.may_reach_outside().then(|| host.output.flush())?;
     let mut line = Vec::new();
     match io::stdin().lock().read_until(b'\n', &mut line) {
         Ok(1..) => {

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 use rquickjs::function::{IntoJsFunc, Rest, This};
 use rquickjs::{Coerced, Constructor, Ctx, Error, Exception, Function, Object, Persistent, Result, Value};
@@ -15,6 +16,9 @@ use super::trace::LastThrown;
 
 /// The file name of code given with `-e`, as in d8.
 pub(super) const UNNAMED: &str = "unnamed";
+
+/// The maximum time for a harness that runs in advance.
+const IN_ADVANCE: Duration = Duration::from_millis(200);
 
 /// The phase in which an error happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,6 +50,10 @@ pub(super) struct Host {
     pub(super) phase: Cell<Phase>,
     /// The code of the last `-e` that ran.
     pub(super) code: RefCell<String>,
+    /// While a harness runs in advance: when it is given up.
+    give_up: Cell<Option<Instant>>,
+    /// The state of `Math.random`, from its first call on.
+    random: RefCell<Option<fastrand::Rng>>,
 }
 
 impl Host {
@@ -59,7 +67,42 @@ impl Host {
             realms: RefCell::default(),
             phase: Cell::default(),
             code: RefCell::default(),
+            give_up: Cell::default(),
+            random: RefCell::default(),
         })
+    }
+
+    /// Runs a harness on behalf of later forks. Returns `None` if it was given up.
+    pub(super) fn in_advance<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
+        self.give_up.set(Some(Instant::now() + IN_ADVANCE));
+        let result = Some(run()).filter(|_| !self.must_give_up());
+        self.give_up.set(None);
+        result
+    }
+
+    pub(super) fn must_give_up(&self) -> bool {
+        self.give_up.get().is_some_and(|time| Instant::now() >= time || self.output.holds_too_much())
+    }
+
+    /// Whether a script may do what each process has to do for itself. If it runs in advance, it is given up instead.
+    pub(super) fn may_reach_outside(&self) -> bool {
+        self.give_up.update(|time| time.map(|_| Instant::now()));
+        self.give_up.get().is_none()
+    }
+
+    /// `Math.random()`. The engine's own is seeded with its realm, so all forks would draw the same numbers.
+    pub(super) fn random(&self) -> f64 {
+        let seeded =
+            || fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()));
+        match self.may_reach_outside() {
+            true => self.random.borrow_mut().get_or_insert_with(seeded).f64(),
+            false => 0.0,
+        }
+    }
+
+    /// Reads a file for a script.
+    pub(super) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        if self.may_reach_outside() { std::fs::read(path) } else { Err(io::ErrorKind::Interrupted.into()) }
     }
 
     /// Adds a rejection without a handler, or removes it once it has one.
@@ -137,7 +180,7 @@ pub(super) fn printer<'js>(
     newline: bool,
     stderr: bool,
 ) -> impl Fn(Ctx<'js>, Rest<Value<'js>>) -> Result<()> + use<'js> {
-    let output = Rc::clone(&host.output);
+    let host = Rc::clone(host);
     move |ctx, values| {
         let mut line = String::new();
         for (index, value) in values.0.iter().enumerate() {
@@ -149,11 +192,11 @@ pub(super) fn printer<'js>(
         if newline {
             line.push('\n');
         }
-        if stderr {
+        if !stderr {
+            host.output.write(&line);
+        } else if host.may_reach_outside() {
             // An error is ignored: stderr may be closed.
             let _ = io::stderr().write_all(line.as_bytes());
-        } else {
-            output.write(&line);
         }
         Ok(())
     }
@@ -192,9 +235,12 @@ fn well_formed<'js>(ctx: &Ctx<'js>, text: rquickjs::String<'js>) -> Result<Strin
 /// # Errors
 /// The file cannot be read.
 pub(super) fn read_source(path: &Path) -> io::Result<String> {
-    let bytes = std::fs::read(path)?;
-    Ok(String::from_utf8(bytes)
-        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+    std::fs::read(path).map(text)
+}
+
+/// Returns the text of a source's bytes.
+pub(super) fn text(bytes: Vec<u8>) -> String {
+    String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
 /// Throws a SyntaxError if the source contains NUL: the engine takes C strings and would report it less clearly.

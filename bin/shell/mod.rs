@@ -10,6 +10,7 @@
 //!
 //! - `args`: the command line
 //! - `engine`: a realm and its event loop: scripts, modules, promise jobs, timers
+//! - `forks`: the fork server, and the realms that it prepares
 //! - `globals`: the functions that scripts can call
 //! - `host`: the state that these functions share
 //! - `modules`: finds the modules of `import`
@@ -20,6 +21,7 @@
 
 mod args;
 mod engine;
+mod forks;
 mod globals;
 mod host;
 mod modules;
@@ -28,4 +30,4 @@ mod report;
 mod test262;
 mod trace;
 
-pub use engine::run;
+pub use forks::run;

@@ -39,7 +39,7 @@ impl Loader for Files {
         name: &str,
         _attributes: Option<ImportAttributes<'js>>,
     ) -> Result<Module<'js, Declared>> {
-        match host::read_source(Path::new(name)) {
+        match self.0.read(Path::new(name)).map(host::text) {
             Ok(source) => declare(ctx, name, source),
             Err(error) => Err(host::throw(ctx, &format!("Error reading module from {name}: {error}"))),
         }

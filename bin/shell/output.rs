@@ -15,6 +15,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) struct Output {
     buffer: RefCell<BufWriter<io::Stdout>>,
     flushed: RefCell<Instant>,
+    /// What was written before [`Self::release`].
+    held: RefCell<Option<String>>,
 }
 
 impl Output {
@@ -22,11 +24,29 @@ impl Output {
         Self {
             buffer: RefCell::new(BufWriter::with_capacity(CAPACITY_BYTES, io::stdout())),
             flushed: RefCell::new(Instant::now()),
+            held: RefCell::default(),
         }
     }
 
+    /// Returns an output that prints nothing until it is released.
+    pub(super) fn held() -> Self {
+        Self { held: RefCell::new(Some(String::new())), ..Self::new() }
+    }
+
+    pub(super) fn release(&self) {
+        self.flushed.replace(Instant::now());
+        self.write(&self.held.take().unwrap_or_default());
+    }
+
+    /// Whether more is held than a buffer would keep.
+    pub(super) fn holds_too_much(&self) -> bool {
+        self.held.borrow().as_ref().is_some_and(|held| held.len() > CAPACITY_BYTES)
+    }
+
     pub(super) fn write(&self, text: &str) {
-        if self.buffer.borrow_mut().write_all(text.as_bytes()).is_err() {
+        if let Some(held) = &mut *self.held.borrow_mut() {
+            held.push_str(text);
+        } else if self.buffer.borrow_mut().write_all(text.as_bytes()).is_err() {
             exit_without_reader();
         }
     }

@@ -31,7 +31,7 @@ function noteStacks() {
 }
 
 // The host's pattern reads the first line.
-function fail(phase, error) {
+function report(phase, error) {
   let type = typeof error;
   let message = "";
   let stack = "";
@@ -45,6 +45,10 @@ function fail(phase, error) {
     stack = stack.replace(/\n    at [^\n]*\(node:(?:internal\/)?vm[^]*$/, "");
   } catch {}
   say(2, `Test262:Uncaught:${phase}:${type}: ${message}\n${stack}\n`);
+}
+
+function fail(phase, error) {
+  report(phase, error);
   exit(1);
 }
 process.on("uncaughtException", (error) => fail("runtime", error));
@@ -253,4 +257,41 @@ function runModule(file, harness) {
     () => module.evaluate().then(() => { finished = true; }, (error) => fail("runtime", error)),
     (error) => fail("resolution", error),
   );
+}
+
+// --warm: see [warm] in node.toml.
+function serve() {
+  const line = Buffer.alloc(8192);
+  for (;;) {
+    let length = 0;
+    do {
+      const count = fs.readSync(0, line, length, line.length - length);
+      if (count === 0) exit(0);
+      length += count;
+    } while (line[length - 1] !== 10);
+    const [, number, file] = /^(\d+) (.*)/.exec(line.toString("utf8", 0, length));
+    const code = runInRealm(...vm.runInThisContext(fs.readFileSync(file, "utf8")));
+    say(1, `Flotilla:Done:${number}:${code}\n`);
+  }
+}
+
+const harnesses = new Map();
+
+// Returns the exit code that the test would have had.
+function runInRealm(file, harness, test) {
+  const realm = vm.createContext(dontContextify ?? Object.create(null), { microtaskMode: "afterEvaluate" });
+  let phase = "runtime";
+  try {
+    install(vm.runInContext("globalThis", realm), realm, file);
+    if (!harnesses.has(harness)) harnesses.set(harness, new vm.Script(harness, { filename: "harness" }));
+    harnesses.get(harness).runInContext(realm, { displayErrors: false });
+    phase = "parse";
+    const script = new vm.Script(test, { filename: file });
+    phase = "runtime";
+    script.runInContext(realm, { displayErrors: false });
+    return 0;
+  } catch (error) {
+    report(phase, error);
+    return 1;
+  }
 }

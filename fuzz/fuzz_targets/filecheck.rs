@@ -19,6 +19,8 @@ fuzz_target!(|input: (&[u8], &[u8])| {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+warmth: None,
     };
     for test in [test, &[b"CHECK: ", test].concat(), &[b"CHECK: {{", test, b"}}"].concat()] {
         let judgement = judge(&Judge::FileCheck, &output, Some(test));

@@ -32,6 +32,8 @@ fn main() -> ExitCode {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = judge(&Judge::FileCheck, &output, Some(&test));
     if let Some(why) = &judgement.why {

@@ -16,6 +16,7 @@ use crate::outcome::Outcome;
 use crate::process_setup::ProcessSetup;
 use crate::recipe::{Recipe, harness_path};
 use crate::skip::SkippedTest;
+use crate::warm::WarmRun;
 
 /// A test's number within one run: stable while the run lasts, meaningless outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -131,6 +132,9 @@ pub struct TestCase {
     /// Set if it is marked FLAKY.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub marked_flaky: Option<MarkedFlaky>,
+    /// How it runs in a warm engine, if it may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warm: Option<Box<WarmRun>>,
     /// How its process differs from a plain one, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<Box<ProcessSetup>>,
@@ -163,14 +167,35 @@ impl TestCase {
     /// The command words on a machine with this root. `builtin` is that machine's built-in shell command, and
     /// `compiled` the path of the file made by [`recipe`](Self::recipe), if there is one.
     pub fn argv(&self, root: &Path, builtin: &[OsString], compiled: Option<&Path>) -> Vec<OsString> {
+        self.argv_with(&self.args, root, builtin, compiled)
+    }
+
+    /// The same with other arguments.
+    pub fn argv_with(
+        &self,
+        args: &[Arg],
+        root: &Path,
+        builtin: &[OsString],
+        compiled: Option<&Path>,
+    ) -> Vec<OsString> {
         let mut argv: Vec<OsString> = self.prefix.iter().map(OsString::from).collect();
         argv.extend(self.program.words(root, builtin));
-        argv.extend(self.args.iter().map(|arg| match (arg, compiled) {
+        argv.extend(args.iter().map(|arg| match (arg, compiled) {
             (Arg::Compiled, Some(path)) => path.into(),
             (Arg::Harness, Some(path)) => harness_path(path).into(),
             _ => arg.resolve(root),
         }));
         argv
+    }
+
+    /// Its arguments, and those of its warm engine.
+    pub fn all_args(&self) -> impl Iterator<Item = &Arg> {
+        self.args.iter().chain(self.warm.iter().flat_map(|warm| &warm.args))
+    }
+
+    /// Its recipe, and that for its warm engine.
+    pub fn all_recipes(&self) -> impl Iterator<Item = &Recipe> {
+        self.recipe.as_deref().into_iter().chain(self.warm.iter().map(|warm| &warm.recipe))
     }
 
     /// Whether other tests may wait for the end of this one.

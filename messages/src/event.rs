@@ -11,6 +11,7 @@ use crate::name::TestName;
 use crate::outcome::{Outcome, Output, Verdict};
 use crate::placement::{Place, Placement};
 use crate::summary::{Asked, RunEnd, RunStats, RunningTest, StopReason};
+use crate::warm::Warmth;
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the exit
 /// code; reporters only show them.
@@ -188,6 +189,21 @@ impl TestReport {
     /// Whether the outcome was unexpected at first and expected in a rerun of the same run.
     pub fn flaky(&self) -> bool {
         self.as_expected && !self.earlier.is_empty()
+    }
+
+    /// Whether the test did not run, because it passed in an earlier run with the same inputs.
+    pub fn is_cached(&self) -> bool {
+        self.output.as_ref().is_some_and(|output| output.cached)
+    }
+
+    /// The word for a result that does not come from a process of its own in this run: `cached` or `warm`.
+    pub fn shortcut(&self) -> Option<&'static str> {
+        self.is_cached().then_some("cached").or(self.has_warmth(Warmth::Warm).then_some("warm"))
+    }
+
+    /// Whether its output has this to do with a warm engine.
+    pub fn has_warmth(&self, warmth: Warmth) -> bool {
+        self.output.as_ref().is_some_and(|output| output.warmth == Some(warmth))
     }
 
     /// The reason why the test skipped itself, if it did.

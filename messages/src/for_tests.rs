@@ -39,6 +39,7 @@ impl TestCase {
             retries: None,
             serial: false,
             marked_flaky: None,
+            warm: None,
             process: None,
             setup: None,
             variant_flags: Vec::new(),

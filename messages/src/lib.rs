@@ -27,6 +27,7 @@
 //! | [`recipe`] | files that are put together for a test where it runs |
 //! | [`listing`] | commands that list tests, and the trait [`ListRunner`] that runs them |
 //! | [`placement`] | why a test was given to an executor |
+//! | [`warm`] | several tests in one process of an engine |
 //! | [`amount`] | formats amounts for users |
 //! | [`quoted`] | names of tests in quotes, where they could mean something else |
 //! | [`shell_words`] | commands for pasting into a shell |
@@ -74,6 +75,7 @@ pub mod statement;
 pub mod summary;
 pub mod ticket;
 pub mod untrusted;
+pub mod warm;
 pub mod wire;
 
 pub use case::{
@@ -105,3 +107,4 @@ pub use summary::{
     Summary,
 };
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
+pub use warm::{WarmRun, Warmth};

@@ -6,6 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use crate::warm::Warmth;
+
 /// SIGABRT's number: V8 counts an abort as an ordinary failure, not as a crash.
 const SIGABRT: i32 = 6;
 
@@ -215,6 +217,12 @@ pub struct Output {
     /// When the leader was spawned, by the clock of the machine that spawned it: never sent to another machine.
     #[serde(skip)]
     pub started: Option<SystemTime>,
+    /// Whether it is that of an earlier run, from the action cache of `--remote`. Never taken from another machine.
+    #[serde(skip)]
+    pub cached: bool,
+    /// Set if the test has passed in a warm engine, unless a check agreed with that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warmth: Option<Warmth>,
 }
 
 /// The maximum length of [`Output::left_behind`].
@@ -296,6 +304,8 @@ mod tests {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         }
     }
 

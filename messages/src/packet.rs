@@ -53,6 +53,9 @@ pub struct WorkPacket {
     /// Whether to measure the memory use of tests. Absent in packets of older clients.
     #[serde(default)]
     pub memory: bool,
+    /// Whether the client understands [`WantAll`](crate::port::work::WorkMessage::WantAll). Older ones do not.
+    #[serde(default)]
+    pub offers_all: bool,
     /// Maximum number of HEAVY tests that run at a time.
     pub max_heavy: u16,
     /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a turn.
@@ -232,6 +235,7 @@ mod tests {
 
     fn packet() -> WorkPacket {
         WorkPacket {
+            offers_all: false,
             recipient: Fingerprint([7; 32]),
             exporter: [9; 32],
             root: Digest::of(b"root"),

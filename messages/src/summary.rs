@@ -44,6 +44,12 @@ pub struct Counts {
     /// Tests, with any outcome, that left processes behind.
     #[serde(default)]
     pub leaked: u64,
+    /// Those of `expected` that did not run, because they passed in an earlier run with the same inputs.
+    #[serde(default)]
+    pub cached: u64,
+    /// Those of `expected` that passed in a warm engine, and did not run in a process of their own.
+    #[serde(default)]
+    pub warm: u64,
     /// Tests with an unexpected outcome of any kind.
     pub unexpected: u64,
     /// Those of `unexpected` that crashed.

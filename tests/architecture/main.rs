@@ -78,8 +78,14 @@ const BIN: Rule = &[
 ];
 
 /// Each crate with its rule, if it has one.
-const CRATES: [(&str, Rule); 4] =
-    [("messages/src", &[]), ("suites/src", SUITES), ("actors/src", ACTORS), ("bin", BIN)];
+const CRATES: [(&str, Rule); 6] = [
+    ("messages/src", &[]),
+    ("suites/src", SUITES),
+    ("actors/src", ACTORS),
+    ("actors/remote/src", &[]),
+    ("actors/remote/wrapper/src", &[]),
+    ("bin", BIN),
+];
 
 /// Reads each crate, by its directory.
 fn crates() -> impl Iterator<Item = (&'static str, Modules)> {
@@ -150,7 +156,7 @@ fn modules_do_not_import_one_another_in_circles() {
 fn files_do_not_import_one_another_in_circles() {
     for (dir, modules) in crates() {
         let imports = modules.between_files();
-        assert!(imports.len() > 50, "the imports of {dir} are found at all: {}", imports.len());
+        assert!(imports.len() > 3, "the imports of {dir} are found at all: {}", imports.len());
         let circle = circle(&imports);
         assert!(circle.is_empty(), "{dir}: {circle:#?}");
     }
@@ -178,7 +184,8 @@ fn a_types_name_stands_for_one_thing_in_its_crate() {
             let module = module.join("::");
             // The two `Orphans` are one type, with one implementation per system.
             for name in types(text).into_iter().filter(|_| module != "execution::orphans::none") {
-                if SHARED.contains(&name.as_str()) {
+                // Within a macro, a type has no name yet.
+                if name.is_empty() || SHARED.contains(&name.as_str()) {
                     continue;
                 }
                 if let Some(other) = known.insert(name.clone(), module.clone()) {
@@ -186,7 +193,7 @@ fn a_types_name_stands_for_one_thing_in_its_crate() {
                 }
             }
         }
-        assert!(known.len() > 50, "the types of {dir} are found at all: {}", known.len());
+        assert!(known.len() > 3, "the types of {dir} are found at all: {}", known.len());
     }
     assert!(twice.is_empty(), "{twice:#?}");
 }

@@ -235,6 +235,8 @@ impl HostilePeer {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         };
         let judgement = Judgement { outcome: Outcome::Fail, why: None };
         let ending = RemoteEnding::Judged(JudgedRun { output, judgement, difference: None });

@@ -65,6 +65,9 @@ fn limited(ulimit: &str) -> Machine {
     let start = machine.serving("start", &["--set", "work.jobs=1"]);
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("ulimit {ulimit} && exec \"$@\""), "sh", PEERD]).args(start.get_args());
+    for (name, _) in start.get_envs() {
+        shell.env_remove(name);
+    }
     succeeded(shell.env("FLOTILLA_HOME", machine.path("")).output().unwrap());
     machine
 }

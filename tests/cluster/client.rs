@@ -55,7 +55,7 @@ impl Files {
 
     pub fn tree(&self) -> Tree {
         let chosen = vec!["".into()];
-        let selection = Selection { root: self.root().to_owned(), chosen, placed: Vec::new() };
+        let selection = Selection { root: self.root().to_owned(), chosen, ..Selection::default() };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }
 }
@@ -152,6 +152,7 @@ impl Client {
     /// Returns a valid packet for this tree.
     pub fn packet(&self, files: &Files, root: Digest) -> WorkPacket {
         WorkPacket {
+            offers_all: false,
             recipient: self.peer,
             exporter: self.exporter,
             root,

@@ -15,7 +15,13 @@ use crate::harness::Cluster;
 /// Returns true if tests can be confined to this extent on this machine; reports a skipped test otherwise.
 async fn is_confined(needs: Extent) -> bool {
     let peer = Cluster::new(1).peers.remove(0);
-    let best = confinement(peer.home().path(), &peer.settings.work_settings).await.unwrap();
+    let best = confinement(
+        peer.home().path(),
+        &peer.settings.work_settings,
+        flotilla_actors::execution::confine::guest_user(),
+    )
+    .await
+    .unwrap();
     let enough = best.confinement.extent >= needs;
     if !enough {
         skipped(&format!("{needs} confinement"));

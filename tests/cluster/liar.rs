@@ -11,7 +11,7 @@ use ed25519_dalek::SigningKey;
 use flotilla_actors::net::link::{
     Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls, listen,
 };
-use flotilla_actors::run::proxy::Target;
+use flotilla_actors::run::proxy::{Reach, Target};
 use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::judge::Judgement;
 use flotilla_messages::port::work::{JudgedRun, MOST_NEWS, RemoteEnding, RemoteNews, WorkMessage};
@@ -70,7 +70,11 @@ impl Liar {
     }
 
     pub fn target(&self) -> Target {
-        Target { name: "liar".into(), address: self.listening.address(), key: Some(name(&self.key)) }
+        Target {
+            name: "liar".into(),
+            reach: Reach::Port(self.listening.address()),
+            key: Some(name(&self.key)),
+        }
     }
 }
 
@@ -89,6 +93,8 @@ fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
     RemoteNews::Finished {

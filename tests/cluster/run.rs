@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_actors::Reporter;
 use flotilla_actors::content::inputs::{Placed, Selection};
 use flotilla_actors::net::link::Timing;
-use flotilla_actors::run::proxy::Target;
+use flotilla_actors::run::proxy::{Reach, Target};
 use flotilla_actors::run::scheduler::ConfirmFailures;
 use flotilla_actors::run::{PeersOptions, RunError, RunOptions, StopRequest, StopSource, drive};
 use flotilla_actors::trust::identity::Ports;
@@ -95,15 +95,18 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
     let target = |&number: &usize| {
         let address: SocketAddr = cluster.daemon(number).addresses().work;
         let name = format!("peer{number}");
-        Target { name, address, key: Some(cluster.peers[number].fingerprint) }
+        Target { name, reach: Reach::Port(address), key: Some(cluster.peers[number].fingerprint) }
     };
     PeersOptions {
         identity: Arc::new(home.identity().unwrap()),
         peers: of.iter().map(target).collect(),
+        launch: Default::default(),
+        gateway: None,
         others_join: false,
         trusted: Vec::new(),
-        after: Duration::ZERO,
+        after: Some(Duration::ZERO),
         inputs: Selection {
+            withheld: Vec::new(),
             root: root.clone(),
             chosen: inputs.chosen,
             placed: inputs.engines.into_iter().map(placed).collect(),

@@ -76,7 +76,18 @@ impl Pool {
         let (timed_out, stdout, stderr, memory, left_behind, started) = Default::default();
         let (exit, duration) =
             (Exit::Code((outcome == Outcome::Fail).into()), Duration::from_micros(test.length));
-        let output = Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started };
+        let output = Output {
+            exit,
+            timed_out,
+            stdout,
+            stderr,
+            duration,
+            memory,
+            left_behind,
+            started,
+            cached: false,
+            warmth: None,
+        };
         let judgement = Judgement { outcome, why: Some(stamp(test.id, lease, room.here)) };
         let judged = LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)));
         self.answer(room, lease, if withdrawn { LeaseResult::Withdrawn } else { judged });

@@ -11,7 +11,7 @@ use flotilla_actors::net::link::{Admission, LinkId};
 use flotilla_actors::run::aggregator::{self, AggregatorMsg, Moment, VerdictPolicy};
 use flotilla_actors::run::daemon_client::{KnownPeers, PeerChange};
 use flotilla_actors::run::peers;
-use flotilla_actors::run::proxy::{self, PeerLimits, PeerNames, Target};
+use flotilla_actors::run::proxy::{self, PeerLimits, PeerNames, Reach, Target};
 use flotilla_actors::run::scheduler::{self, FailureLimit, NoHistory, Reruns};
 use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::inputs::{Digest, Pack};
@@ -86,7 +86,7 @@ impl Runner {
         let targets = if plan.names_peers {
             let named = |machine| Target {
                 name: format!("m{machine}"),
-                address: address(machine, WORK_PORT),
+                reach: Reach::Port(address(machine, WORK_PORT)),
                 key: None,
             };
             (0..room.machines.len()).rev().filter(|machine| *machine != room.here).map(named).collect()
@@ -288,14 +288,11 @@ impl Runner {
 
     fn dial(&mut self, room: &mut Room, peer: usize, target: Target) {
         let executor = ExecutorId(self.audit.machines.len() as u32);
-        self.audit.machines.push(machine_at(target.address));
+        let Reach::Port(address) = target.reach else { return };
+        self.audit.machines.push(machine_at(address));
         let keys = target.key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
-        let socket = room.dial(
-            executor.0.into(),
-            target.address,
-            Admission::TrustedKeys(keys),
-            Hello::of_this_build(0),
-        );
+        let socket =
+            room.dial(executor.0.into(), address, Admission::TrustedKeys(keys), Hello::of_this_build(0));
         let core = proxy::Core::new(BLOBS, false, WORK_PORT, LIMITS);
         self.proxies.insert(executor, Proxy { core, peer, target, socket, key: None });
     }
@@ -328,7 +325,7 @@ impl Proxy {
         for effect in effects(|out| self.core.handle(input, out)) {
             match effect {
                 Effect::SendPacket => room.send(socket, News::Work(packet(room, socket, machine))),
-                Effect::SendBlobs(_) => {
+                Effect::SendBlobs(_) | Effect::SendAll => {
                     room.send(socket, News::Work(WorkMessage::Pack(Pack { unpacked: 0, data: Vec::new() })));
                 }
                 Effect::Make(leases) => {
@@ -376,6 +373,7 @@ impl Proxy {
 
 fn packet(room: &Room, socket: Socket, machine: usize) -> WorkMessage {
     let packet = WorkPacket {
+        offers_all: false,
         recipient: key(machine),
         exporter: exporter(socket),
         issued: room.date(),

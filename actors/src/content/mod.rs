@@ -21,7 +21,7 @@ pub mod cleaning;
 mod damage;
 pub mod engine;
 pub mod inputs;
-mod sealed;
+pub(crate) mod sealed;
 pub mod workspace;
 
 pub use damage::Findings;

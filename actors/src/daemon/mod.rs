@@ -19,6 +19,7 @@
 //! | [`pairing`] | people make two machines trust each other by comparing a code |
 //! | [`local`] | the Local port: this host's own runners and commands |
 //! | [`work`] | the Work port: runners of peers |
+//! | `worker` | [`serve_runner`]: the Work port alone, for the runner that started it |
 //! | `settings` | the settings of a daemon |
 //! | `start` | [`Daemon`]: from a home directory to open ports, and back |
 //! | `observer` | [`Observer`]: read access for the page |
@@ -43,8 +44,10 @@ pub mod status;
 #[cfg(test)]
 mod tests;
 pub mod work;
+mod worker;
 
 pub use event::DaemonEvent;
 pub use observer::Observer;
 pub use settings::{Route, Settings, UdpSettings};
 pub use start::{Addresses, Daemon, StartError};
+pub use worker::{RunnerAt, WorkerError, serve_runner};

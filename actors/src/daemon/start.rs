@@ -17,12 +17,11 @@ use super::event::DaemonEvent;
 use super::load::average;
 use super::observer::Observer;
 use super::settings::{Settings, UdpSettings};
-use crate::content::cleaning::Retention;
 use crate::daemon::local::{self, DaemonInfo, LocalDependencies, LocalHandler};
 use crate::daemon::pairing::{Pairing, PairingDependencies};
 use crate::daemon::registry::{PeerRegistry, SetDiscovery, ThisMachine};
 use crate::daemon::status::{self, StatusDialler, StatusHandler};
-use crate::daemon::work::{self, StorePaths, WorkHandler, WorkSettings};
+use crate::daemon::work::{self, WorkHandler, WorkSettings};
 use crate::execution::confine::{Confinement, guest_user};
 use crate::kit::{DeathWatch, Endpoint, unix_seconds};
 use crate::net::discovery::{
@@ -38,9 +37,6 @@ use crate::trust::{self, Decision, Ledger, TrustOrder, TrustStore, TrustedKeys};
 const STATUS_LIMITS: Limits = Limits { wire: 256 << 10, body: 512 << 10 };
 /// The maximum size of a message from a runner on this host.
 const LOCAL_LIMITS: Limits = Limits { wire: 1 << 20, body: 4 << 20 };
-
-/// The maximum number of bytes that may wait for one client: enough for the output of dozens of failing tests.
-const WORK_OUTGOING: usize = 128 << 20;
 
 /// The maximum time that a shutdown waits until the last messages are sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -170,14 +166,15 @@ impl Daemon {
             own: fingerprint,
             trusted: worker_keys,
             jobs: settings.jobs,
-            store_paths: store_paths(home, &settings.work_settings),
+            store_paths: settings.work_settings.store_paths(home.blobs(), home.work(), guest_user()),
             settings: with_memory_board(home, settings.work_settings),
             confinement,
-            dialler: ports.work.dialler(tls.workers, &registry),
+            dialler: Some(ports.work.dialler(tls.workers, &registry)),
             activity: status.clone().recipient(),
         };
         let (load, work_watch) = (local.address().recipient(), watch("WorkHandler"));
-        let work = work.run(WorkHandler::new(ports.work.listening, work_dependencies, load, work_watch));
+        let work =
+            work.run(WorkHandler::new(Some(ports.work.listening), work_dependencies, load, work_watch));
         let dependencies = LocalDependencies {
             trust: trust.clone(),
             registry: registry.clone(),
@@ -282,7 +279,7 @@ async fn confinement(
     settings: &WorkSettings,
     warnings: &mut Vec<String>,
 ) -> Result<Confinement, String> {
-    match work::confinement(home.path(), settings).await {
+    match work::confinement(home.path(), settings, guest_user()).await {
         Ok(best) => {
             log::info!(target: "work", "{}", best.warning.as_deref().unwrap_or("confinement is full"));
             warnings.extend(best.warning);
@@ -313,22 +310,6 @@ fn info(
         confinement,
         name: MachineName::new(&settings.name).shown(),
         durations: home.path().join("data/durations.sqlite"),
-    }
-}
-
-/// Returns where the inputs of clients are stored, and the limits of the store.
-fn store_paths(home: &Home, settings: &WorkSettings) -> StorePaths {
-    StorePaths {
-        blobs: home.blobs(),
-        work: home.work(),
-        limit: settings.store_limit,
-        retention: Retention {
-            blob_age: settings.store_age,
-            workspace_age: settings.workspace_age,
-            workspace_limit: settings.workspace_limit,
-            free_disk: settings.limits.free_disk,
-        },
-        user: guest_user(),
     }
 }
 
@@ -472,7 +453,7 @@ impl<'a> ListenerPorts<'a> {
         let work_settings = Rc::new(link::Settings {
             hello: Hello { confinement: self.extent, ..common.hello.clone() },
             timing: link::Timing::default(),
-            outgoing: WORK_OUTGOING,
+            outgoing: work::OUTGOING,
             ..(*common).clone()
         });
         let quotas = self.quotas.network;

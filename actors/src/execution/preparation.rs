@@ -10,7 +10,9 @@ use std::process::{Command, ExitCode, Stdio};
 
 use flotilla_messages::{Exit, Output};
 use rustix::fs::Mode;
-use rustix::process::{Resource, Rlimit, ioctl_tiocsctty, setrlimit, setsid, umask};
+use rustix::process::{
+    Resource, Rlimit, Signal, ioctl_tiocsctty, set_parent_process_death_signal, setrlimit, setsid, umask,
+};
 
 use crate::execution::confine::isolate_network;
 
@@ -28,6 +30,9 @@ pub enum PrepareStep {
     OwnNetwork,
     /// Makes standard input the controlling terminal of a new session. The process must not lead a group.
     Terminal,
+    /// For a command that serves the run: starts a session without a terminal, and gets SIGTERM when the thread that
+    /// started it ends.
+    Attendant,
     /// Forbids core files.
     NoCore,
     /// Limits the address space, in bytes.
@@ -41,6 +46,7 @@ impl PrepareStep {
         match self {
             Self::OwnNetwork => "network".into(),
             Self::Terminal => "terminal".into(),
+            Self::Attendant => "attendant".into(),
             Self::NoCore => "no-core".into(),
             Self::AddressSpace(bytes) => format!("address-space={bytes}"),
             Self::Umask(mask) => format!("umask={mask}"),
@@ -51,9 +57,9 @@ impl PrepareStep {
         match word.split_once('=') {
             Some(("address-space", bytes)) => bytes.parse().ok().map(Self::AddressSpace),
             Some(("umask", mask)) => mask.parse().ok().map(Self::Umask),
-            _ => {
-                [Self::OwnNetwork, Self::Terminal, Self::NoCore].into_iter().find(|step| step.word() == word)
-            }
+            _ => [Self::OwnNetwork, Self::Terminal, Self::Attendant, Self::NoCore]
+                .into_iter()
+                .find(|step| step.word() == word),
         }
     }
 
@@ -63,6 +69,10 @@ impl PrepareStep {
         let (what, done) = match self {
             Self::OwnNetwork => return isolate_network().map_err(|error| error.to_string()),
             Self::Terminal => ("take its terminal", setsid().and_then(|_| ioctl_tiocsctty(io::stdin()))),
+            Self::Attendant => (
+                "start a session",
+                setsid().and_then(|_| set_parent_process_death_signal(Some(Signal::TERM))),
+            ),
             Self::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
             // The hard limit is that of Node's tools/test.py.
             Self::AddressSpace(bytes) => {
@@ -129,6 +139,7 @@ mod tests {
         for step in [
             PrepareStep::OwnNetwork,
             PrepareStep::Terminal,
+            PrepareStep::Attendant,
             PrepareStep::NoCore,
             PrepareStep::AddressSpace(5 << 30),
             PrepareStep::Umask(0o22),

@@ -5,6 +5,7 @@
 //! | [`link`] | connections between peers: TLS with raw public keys, Hello, heartbeats, Bye |
 //! | [`membership`] | which peers are on the network: a pure state machine |
 //! | [`discovery`] | the sockets of membership, and the actor that finds peers over UDP |
+//! | [`pilot`] | how a worker of a batch system connects back to its runner |
 //!
 //! Threads: one thread owns the UDP sockets. Links live on the arbiter that opened them.
 //!
@@ -14,3 +15,4 @@
 pub mod discovery;
 pub mod link;
 pub mod membership;
+pub mod pilot;

@@ -13,7 +13,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::changes::InputWatch;
 use super::event::RunEvent;
-use super::options::{RunError, RunOptions};
+use super::options::{PeersOptions, RunError, RunOptions};
 use super::peers::{Nobody, Peers, StopPeers};
 use super::request::StopRequest;
 use super::sandbox::{Sandbox, SandboxOptions, SandboxPool};
@@ -29,6 +29,7 @@ use crate::execution::reaper::{ReaperError, ReaperGuard};
 use crate::execution::scratch;
 use crate::kit::DeathWatch;
 use crate::run::aggregator::{AggregatorMsg, Reporter, ResultAggregator, VerdictPolicy};
+use crate::run::proxy::Reach;
 use crate::run::scheduler::{FailureLimit, History, INFRA_RETRIES, Join, NoHistory, Scheduler, Stop};
 
 /// The executor number of this machine.
@@ -227,6 +228,11 @@ fn watch_processes(options: &RunOptions, run: &RunId) -> (Option<Orphans>, Optio
     };
     if let (Some(orphans), Some(guard)) = (&mut orphans, &reaper) {
         orphans.spare(guard.pid());
+    }
+    let launches =
+        |peers: &PeersOptions| peers.peers.iter().any(|peer| matches!(peer.reach, Reach::Worker(_)));
+    if let Some(orphans) = orphans.as_mut().filter(|_| options.peers.as_ref().is_some_and(launches)) {
+        orphans.spare_unmarked();
     }
     (orphans, reaper, notices)
 }

@@ -13,6 +13,7 @@
 //! | [`scheduler`] | decides which test runs where |
 //! | [`aggregator`] | one verdict per test, counts, and the reporters |
 //! | [`proxy`] | a peer as an executor of a run |
+//! | [`launch`] | starts workers by ssh, Slurm or any command |
 //! | [`history`] | expected durations, and the thread that reads and writes the history |
 //! | [`daemon_client`] | the client side of the Local port |
 //! | `changes` | engines and inputs that change under the run |
@@ -38,6 +39,7 @@ mod event;
 #[cfg(test)]
 pub(crate) mod fake;
 pub mod history;
+pub mod launch;
 mod options;
 pub mod peers;
 pub mod proxy;

@@ -17,7 +17,8 @@ use crate::net::link::Timing;
 use crate::run::changes::WatchOptions;
 use crate::run::daemon_client::DaemonSession;
 use crate::run::history::DurationEstimates;
-use crate::run::proxy::Target;
+use crate::run::launch::LaunchOptions;
+use crate::run::proxy::{Gateway, Target};
 use crate::run::sandbox::SandboxOptions;
 use crate::run::terminal::TypedKeys;
 use crate::trust::identity::Identity;
@@ -97,12 +98,16 @@ pub struct PeersOptions {
     pub identity: Arc<Identity>,
     /// The peers to use from the start.
     pub peers: Vec<Target>,
+    /// How those of them are started that are workers.
+    pub launch: LaunchOptions,
+    /// The gateway, if it is one of them.
+    pub gateway: Option<Arc<dyn Gateway>>,
     /// Whether other peers join as soon as the daemon reports that they can be used.
     pub others_join: bool,
     /// The keys that are accepted from a peer whose key is not known in advance.
     pub trusted: Vec<Fingerprint>,
-    /// Peers are brought in once the run has lasted this long without ending.
-    pub after: Duration,
+    /// Peers are brought in once the run has lasted this long without ending; `None`: once that is expected to pay off.
+    pub after: Option<Duration>,
     /// The files that the tests need.
     pub inputs: Selection,
     /// The file that keeps the digests of inputs between runs.

@@ -195,6 +195,7 @@ impl Cases for Commands {
             retries: None,
             serial: false,
             marked_flaky: None,
+            warm: None,
             process: None,
             setup: None,
             variant_flags: Vec::new(),

@@ -68,6 +68,7 @@ impl From<TestCase> for CaseForm {
             expected_file: _,
             setup: _,
             process: _,
+            warm: _,
             serial,
             marked_flaky,
             prefix,
@@ -193,6 +194,7 @@ impl CaseForm {
             process: None,
             serial: self.serial,
             marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
+            warm: None,
         }
     }
 }

@@ -117,6 +117,10 @@ forms! {
         doubtful: u64,
         /// Those that left processes behind.
         leaked: u64,
+        /// Those whose result is from an action cache.
+        cached: u64,
+        /// Those whose result is from a warm engine.
+        warm: u64,
     }
 }
 
@@ -187,6 +191,8 @@ impl From<RunStats> for CountsForm {
             failed_as_expected,
             skipped,
             leaked,
+            cached,
+            warm,
             unexpected,
             crashed,
             timed_out,
@@ -208,6 +214,8 @@ impl From<RunStats> for CountsForm {
             passed_unexpectedly,
             doubtful,
             leaked,
+            cached,
+            warm,
         }
     }
 }
@@ -226,6 +234,8 @@ impl CountsForm {
                 failed_as_expected: sum(|part| part.failed_as_expected),
                 skipped: sum(|part| part.skipped),
                 leaked: sum(|part| part.leaked),
+                cached: sum(|part| part.cached),
+                warm: sum(|part| part.warm),
                 unexpected: sum(|part| part.unexpected),
                 crashed: sum(|part| part.crashed),
                 timed_out: sum(|part| part.timed_out),

@@ -5,7 +5,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::time::Duration;
 
 use flotilla_messages::{
-    Captured, ChangedInputs, Exit, LeftBehind, Memory, Output, TestName, TestReport, Times,
+    Captured, ChangedInputs, Exit, LeftBehind, Memory, Output, TestName, TestReport, Times, Warmth,
 };
 use flotilla_suites::Labels;
 
@@ -82,6 +82,12 @@ forms! {
         max_vms_bytes: u64,
         /// The processes that it left behind.
         left_behind: Vec<LeftBehindForm>,
+        /// Whether it ran in an earlier run: this is from an action cache.
+        cached: bool,
+        /// Whether it is from a warm engine.
+        warm: bool,
+        /// Whether the test passed in a warm engine, but not in this process.
+        passed_warm: bool,
     }
 
     /// What a process printed.
@@ -194,7 +200,18 @@ impl From<ResultForm> for TestReport {
 
 impl From<Output> for ProcessForm {
     fn from(output: Output) -> Self {
-        let Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started } = output;
+        let Output {
+            exit,
+            timed_out,
+            stdout,
+            stderr,
+            duration,
+            memory,
+            left_behind,
+            started,
+            cached,
+            warmth,
+        } = output;
         let (exit_code, signal) = match exit {
             Exit::Code(code) => (Some(code), None),
             Exit::Signal(signal) => (None, Some(signal)),
@@ -211,6 +228,9 @@ impl From<Output> for ProcessForm {
             max_rss_bytes: memory.max_rss,
             max_vms_bytes: memory.max_vms,
             left_behind: left_behind.into_iter().map(left).collect(),
+            cached,
+            warm: warmth == Some(Warmth::Warm),
+            passed_warm: warmth == Some(Warmth::Refuted),
         }
     }
 }
@@ -226,6 +246,8 @@ impl From<ProcessForm> for Output {
             duration: Duration::from_nanos(form.duration_ns),
             memory: Memory { max_rss: form.max_rss_bytes, max_vms: form.max_vms_bytes },
             left_behind: form.left_behind.into_iter().map(left).collect(),
+            cached: form.cached,
+            warmth: form.warm.then_some(Warmth::Warm).or(form.passed_warm.then_some(Warmth::Refuted)),
             started: form.started_us.map(time_of),
         }
     }

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind, FlakyTest, RunEnd, StopReason, Summary};
+use flotilla_messages::{Cases, Event, EventKind, FlakyTest, RunEnd, StopReason, Summary, Warmth};
 
 use crate::record::RerunForm;
 use crate::report::shared::console::Console;
@@ -29,6 +29,8 @@ pub struct Ending {
     leaks: Vec<String>,
     /// The lines of the first tests that rest on changed files, and the number of the others.
     changed: (Vec<String>, u64),
+    /// The line of the first test that passed only in a warm engine.
+    refuted: Option<String>,
 }
 
 /// How to run only the failed tests again.
@@ -79,6 +81,7 @@ impl Ending {
             skips: Skips::default(),
             leaks: Vec::new(),
             changed: (Vec::new(), 0),
+            refuted: None,
         }
     }
 
@@ -98,6 +101,7 @@ impl Ending {
         }
         lines.extend(self.without_verdict(end));
         lines.extend(places::places(end));
+        lines.extend(self.refuted.take());
         lines.extend(notes(&end.summary));
         lines.extend(self.again(end));
         for line in &lines {
@@ -154,6 +158,12 @@ impl Reporter for Ending {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
+            if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted)) {
+                self.refuted = Some(format!(
+                    "Warm running was ended: {} passed warm, but not in a process of its own. Other warm passes may be wrong too.",
+                    report.name
+                ));
+            }
             match (report.changed_note(), &mut self.changed) {
                 (Some(note), (lines, _)) if lines.len() < NAMED => {
                     lines.push(format!("  {}: {}: {note}", report.name, report.verdict()));

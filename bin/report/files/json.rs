@@ -33,6 +33,7 @@ pub struct Json {
     skips: BTreeMap<Skip, TestNames>,
     leaks: Vec<Leak>,
     changed: BTreeMap<String, TestNames>,
+    shortcuts: BTreeMap<&'static str, TestNames>,
     durations: f64,
     /// Number of runs, which `test_total` contains as in V8.
     tests: u64,
@@ -60,6 +61,9 @@ struct Document<'a> {
     /// The tests that rest on changed files, by the note that says so.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     changed_inputs: &'a BTreeMap<String, TestNames>,
+    /// The tests whose result is `cached`, and those whose result is `warm`.
+    #[serde(flatten)]
+    shortcuts: &'a BTreeMap<&'static str, TestNames>,
     /// Listed tests without a verdict, because the run ended early.
     not_run: TestNames,
     /// Those of them that no executor could finish.
@@ -97,6 +101,10 @@ pub struct JsonCounts {
     skipped: u64,
     /// Tests that left processes behind, which are counted by their verdicts as well.
     leaked: u64,
+    /// Those of `passed` whose result is from the action cache of `--remote`.
+    cached: u64,
+    /// Those of `passed` whose result is from a warm engine.
+    warm: u64,
     not_run: u64,
     /// False if the run ended before all tests were listed.
     all_listed: bool,
@@ -115,6 +123,8 @@ impl From<&Summary> for JsonCounts {
             failed_as_expected: counts.failed_as_expected,
             skipped: *skipped,
             leaked: counts.leaked,
+            cached: counts.cached,
+            warm: counts.warm,
             not_run: *not_run,
             all_listed: *listing_complete,
         }
@@ -165,6 +175,7 @@ impl Json {
             skips: BTreeMap::new(),
             leaks: Vec::new(),
             changed: BTreeMap::new(),
+            shortcuts: BTreeMap::new(),
             durations: 0.0,
             tests: 0,
         }
@@ -190,6 +201,7 @@ impl Json {
             skipped: skipped(&*self.cases, self.skips.clone()),
             left_behind: &self.leaks,
             changed_inputs: &self.changed,
+            shortcuts: &self.shortcuts,
             not_run,
             infrastructure_errors: unfinished.collect(),
         };
@@ -221,6 +233,9 @@ impl Reporter for Json {
                 }
                 if let Some(note) = report.changed_note() {
                     self.changed.entry(note).or_default().add(&report.name);
+                }
+                if let Some(word) = report.shortcut() {
+                    self.shortcuts.entry(word).or_default().add(&report.name);
                 }
                 for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
                     top.note(report, &self.context);

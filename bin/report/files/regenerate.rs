@@ -331,6 +331,8 @@ mod tests {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         }
     }
 

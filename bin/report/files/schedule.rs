@@ -81,6 +81,8 @@ mod tests {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started,
+            cached: false,
+            warmth: None,
         };
         TestReport {
             test: CaseId(0),

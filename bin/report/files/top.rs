@@ -110,6 +110,8 @@ mod tests {
                 memory: Memory { max_rss: 1000 - millis, max_vms: millis % 10 },
                 left_behind: Vec::new(),
                 started: None,
+                cached: false,
+                warmth: None,
             }),
             place: Place::Local,
             attempt: 1,

@@ -22,6 +22,8 @@ pub fn line(summary: &Summary) -> String {
         (counts.flaky, "flaky"),
         (counts.failed_as_expected, "failed as expected"),
         (summary.skipped, "skipped"),
+        (counts.cached, "cached"),
+        (counts.warm, "warm"),
         (counts.leaked, "leaked"),
     ]
     .into_iter()

@@ -1,8 +1,13 @@
 //! Where the tests of a run ran.
 
+use std::collections::BTreeMap;
+
 use flotilla_messages::{PeerShare, RunEnd};
 
 use crate::format::bytes;
+
+/// More peers than this with the same fate share a line.
+const NAMED: usize = 3;
 
 /// Formats `12 tests ran on this machine, 30 on 10.0.0.7 (4.0 MB sent).`, and a line for each peer that was not used,
 /// or not to the end. `None` if no peer was dialled.
@@ -26,15 +31,26 @@ pub fn places(end: &RunEnd) -> Option<String> {
         text.push_str(&format!(", {} on {name}{sent}", peer.tests));
     }
     text.push('.');
-    for (name, peer) in &end.peers {
-        let line = match (anywhere(peer), &peer.out) {
-            (false, Some(reason)) => format!("\n{name} was not used: {reason}."),
-            (false, None) => format!("\n{name} was not used: the run ended before it was ready."),
-            (true, Some(reason)) => format!("\n{name} was used for only part of the run: {reason}."),
-            (true, None) => continue,
+    let fate =
+        |peer: &PeerShare| match (anywhere(peer), peer.out.as_deref().map(|it| it.trim_end_matches('.'))) {
+            (false, reason) => {
+                Some(format!("not used: {}", reason.unwrap_or("the run ended before it was ready")))
+            }
+            (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
         };
-        text.push_str(line.trim_end_matches('.'));
-        text.push('.');
+    let fates: Vec<_> = end.peers.iter().filter_map(|(name, peer)| Some((name, fate(peer)?))).collect();
+    let mut counts = BTreeMap::<&str, usize>::new();
+    fates.iter().for_each(|(_, fate)| *counts.entry(fate).or_default() += 1);
+    for (name, fate) in &fates {
+        let stop = if fate.ends_with('?') { "" } else { "." };
+        match counts.get(fate.as_str()).copied() {
+            Some(..=NAMED) => text.push_str(&format!("\n{name} was {fate}{stop}")),
+            Some(count) => {
+                text.push_str(&format!("\n{name} and {} others were {fate}{stop}", count - 1));
+                counts.remove(fate.as_str());
+            }
+            None => {}
+        }
     }
     Some(text)
 }
@@ -81,6 +97,17 @@ mod tests {
              carl was not used: it is full.\n\
              dora was not used: it does not trust this machine.\n\
              emil was not used: the run ended before it was ready."
+        );
+    }
+
+    #[test]
+    fn many_peers_with_one_fate_share_a_line() {
+        let mut end = end();
+        let share = PeerShare { asked: true, out: Some("no queue".into()), ..PeerShare::default() };
+        end.peers.extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
+        assert_eq!(
+            places(&end).unwrap(),
+            "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
         );
     }
 

@@ -87,6 +87,8 @@ pub struct Finding {
     attempts: Vec<&'static str>,
     differs_on: Option<String>,
     changed_inputs: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shortcut: Option<&'static str>,
     placements: Vec<TrailStep>,
     time: Option<TimeSpent>,
     #[serde(flatten)]
@@ -212,6 +214,7 @@ impl<'a> TestSearch<'a> {
             attempts: Vec::new(),
             differs_on: None,
             changed_inputs: None,
+            shortcut: None,
             placements: Vec::new(),
             time: None,
             past: TestPast::default(),
@@ -245,6 +248,7 @@ impl<'a> TestSearch<'a> {
             attempts: report.attempts().map(|attempt| attempt.outcome.as_str()).collect(),
             differs_on: report.differs_on.clone(),
             changed_inputs: report.changed_note(),
+            shortcut: report.shortcut(),
             ..finding
         }
     }
@@ -332,6 +336,11 @@ impl Finding {
             "expected",
             self.expected_because.iter().map(|why| format!("{}: {why}", self.expected.join(" or "))),
         );
+        let shortcut = |word| match word {
+            "cached" => "cached: the result and its times are those of an earlier run",
+            _ => "warm: it shared a process with other tests",
+        };
+        sheet.rows("result", self.shortcut.map(shortcut).map(String::from));
         sheet.rows("attempts", (self.attempts.len() > 1).then(|| self.attempts.join(", ")));
         sheet.rows(
             "changed",

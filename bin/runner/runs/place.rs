@@ -9,9 +9,10 @@ use super::error::RunsError;
 use crate::record::{RecordError, RecordStore, RunReader, RunRef};
 use crate::runner::builds::Builds;
 use crate::runner::cli::Cli;
+use crate::runner::directories;
 use crate::runner::error::AppError;
 use crate::runner::settings::Settings;
-use crate::runner::{app, history, opening};
+use crate::runner::{app, opening};
 
 options! {
     // The options of a run that decide where its record is.
@@ -66,7 +67,9 @@ impl RecordPlace {
 
     fn history(&self) -> Result<Option<PathBuf>, AppError> {
         let root = match opening::root(self.root.as_deref(), self.test_root.is_some()) {
-            Err(AppError::NoRoot) => return Ok(history::cache_directory().map(|dir| dir.join("imported"))),
+            Err(AppError::NoRoot) => {
+                return Ok(directories::cache_directory().map(|dir| dir.join("imported")));
+            }
             root => root?,
         };
         let mut cli = Cli {

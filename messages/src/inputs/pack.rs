@@ -23,7 +23,8 @@ pub const LARGEST_PACK: usize = 1 << 20;
 
 /// The bytes that a part takes in an unpacked pack besides its own.
 pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
-const ZSTD_LEVEL: i32 = 1;
+/// On tests, 8 % smaller than level 1 for a fifth more time. The next levels take three times as long.
+const ZSTD_LEVEL: i32 = 3;
 
 /// Several parts in one message.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -148,6 +148,8 @@ fn ended(code: i32, stdout: Captured, stderr: Captured) -> Output {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     }
 }
 

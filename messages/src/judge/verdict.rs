@@ -217,6 +217,8 @@ pub(super) mod tests {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         }
     }
 

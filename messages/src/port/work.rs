@@ -12,6 +12,8 @@
 //!    |-------------- Done ------------------->|   the job ends
 //! ```
 //!
+//! A peer with an empty store sends `WantAll` instead, and gets the tree without a round trip for each level.
+//!
 //! **Large blobs from peer to peer.** If another peer of the run already has a blob, a client may answer `Want` with
 //! `Elsewhere`, once for each blob. It names a key, never an address. If the peer has a link to that holder, it connects
 //! to the holder's Work port and sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
@@ -47,6 +49,8 @@ pub const WORK_PORT: u16 = 9992;
 
 /// The maximum number of digests in one [`Want`](WorkMessage::Want).
 pub const MOST_WANTED: usize = 4096;
+/// The size in bytes from which a blob may come from another peer.
+pub const LARGE_BLOB: u64 = 1 << 20;
 /// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or [`Withdraw`](WorkMessage::Withdraw).
 pub const MOST_LEASES: usize = 256;
 /// The reason in Bye if a peer that drains has sent its last result.
@@ -74,6 +78,10 @@ pub enum WorkMessage {
     Packet(ByteBuf),
     /// Peer to client: send these blobs.
     Want(Vec<Digest>),
+    /// Peer to client, at most once and before any `Want`, if the packet [offers](crate::packet::WorkPacket::offers_all)
+    /// it: the store is empty. The client sends the directories level by level, and then all files below [`LARGE_BLOB`],
+    /// each blob once. Each level, and the files, begin a new pack.
+    WantAll,
     /// Client to peer: some of the wanted blobs.
     Pack(Pack),
     /// Peer to client: from now on, accept this many leases at a time.
@@ -212,6 +220,7 @@ impl WorkMessage {
             // The readers of packets and packs check their sizes first.
             Self::Queue { .. }
             | Self::Packet(_)
+            | Self::WantAll
             | Self::Pack(_)
             | Self::Ready { .. }
             | Self::Done

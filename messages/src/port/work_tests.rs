@@ -34,6 +34,7 @@ fn messages() -> Vec<WorkMessage> {
         retries: None,
         serial: false,
         marked_flaky: None,
+        warm: None,
         process: None,
         setup: None,
         variant_flags: vec!["--stress".into()],
@@ -48,6 +49,8 @@ fn messages() -> Vec<WorkMessage> {
         memory: Memory { max_rss: 4096, max_vms: 1 << 33 },
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = Judgement { outcome: Outcome::Crash, why: Some("signal 11".into()) };
     let differing = RemoteEnding::Judged(JudgedRun {

@@ -202,6 +202,7 @@ mod tests {
             })),
             serial: false,
             marked_flaky: None,
+            warm: None,
             process: None,
             variant_flags: vec!["--stress-opt".into()],
             random_seed: Some(-7),
@@ -241,6 +242,8 @@ mod tests {
             memory: Memory { max_rss: 1, max_vms: 2 },
             left_behind: Vec::new(),
             started: Some(std::time::SystemTime::UNIX_EPOCH),
+            cached: false,
+            warmth: None,
         };
         let old = without(serde_cbor::value::to_value(&output).unwrap(), &["memory"]);
         let read: Output = serde_cbor::value::from_value(old).unwrap();
@@ -261,6 +264,8 @@ mod tests {
             memory: Memory { max_rss: 40 << 20, max_vms: 5 << 30 },
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         };
         let event = EventKind::Finished(Box::new(TestReport {
             test: CaseId(7),

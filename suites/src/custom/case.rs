@@ -227,6 +227,7 @@ impl PreparedTest for CustomPrepared {
             retries: None,
             serial: false,
             marked_flaky: None,
+            warm: None,
             process: None,
             setup: suite.setup.clone().map(Box::new),
             random_seed: config.command.has(Hole::Seed).then_some(context.seed),

@@ -78,6 +78,9 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Is told that all these tests are about to be listed, if their sources choose.
+    fn read_ahead(&self, _names: &[&str]) {}
+
     /// True if many unexpected outcomes end a run by default. False for suites of which no engine passes all tests: the
     /// number that it passes is then the result.
     fn limits_failures(&self) -> bool {

@@ -358,6 +358,11 @@ pub enum ListError {
 /// The reason why no host is available. The messages read well after "cannot run test262: ".
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
+    /// The host of this name cannot run tests warm.
+    #[error(
+        "cannot use --warm: the host {0} has no section [warm]; d8, node and sm have one, and the built-in shell needs none"
+    )]
+    Cold(String),
     /// The shell's name does not determine a host.
     #[error("unknown kind of shell '{shell}': set it with --host\n    kinds: {kinds}, or a host file")]
     Shell {

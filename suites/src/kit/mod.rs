@@ -20,3 +20,4 @@ pub mod options;
 pub mod place;
 pub mod search_path;
 pub mod shard;
+pub mod warming;

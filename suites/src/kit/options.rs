@@ -10,6 +10,7 @@ use flotilla_messages::ListRunner;
 use crate::kit::facts::FilterFacts;
 use crate::kit::node_options::NodeOptions;
 use crate::kit::shard::Shard;
+use crate::kit::warming::Warming;
 use crate::syntax::filter::TestFilter;
 
 /// The options that select and configure the tests of a run.
@@ -100,6 +101,10 @@ pub struct Options {
     pub host: Option<String>,
     /// For test262 without V8: lists such as `+Temporal,-Atomics` (`--features`).
     pub features: Vec<String>,
+    /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
+    pub warm: Option<Warming>,
+    /// A directory for what speeds up later listings, if there is one.
+    pub cache: Option<PathBuf>,
     /// The options for a Node.js checkout.
     pub node: NodeOptions,
     /// The runner of V8 whose flags and expectations apply (`--framework`).
@@ -148,6 +153,8 @@ impl Default for Options {
             shell_dir: None,
             host: None,
             features: Vec::new(),
+            warm: None,
+            cache: None,
             node: NodeOptions::default(),
             framework: Framework::default(),
             lists: false,

@@ -219,6 +219,7 @@ impl PreparedTest for NodePrepared {
         let flaky = context.outcomes.has(Outcomes::FLAKY).then_some(options.flaky_tests);
         let excused = if flaky == Some(FlakyTests::DontCare) { excuse(&mut expectation) } else { Vec::new() };
         Ok(TestCase {
+            warm: None,
             prefix: [context.prefix, &checkout.around[0]].concat(),
             program: checkout.program.clone(),
             args,

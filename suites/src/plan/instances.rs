@@ -56,6 +56,13 @@ pub(crate) enum SkipReason {
 impl Tree {
     /// Returns all selected tests including skipped ones, in the order they start.
     pub fn listing(&self) -> Box<dyn Iterator<Item = Listed> + Send + '_> {
+        let all = self.test_files();
+        for (number, suite) in (0..).zip(&self.suites) {
+            if self.run.options.lists && suite.kind.sources_choose() {
+                let own = all.iter().filter(|(_, test_file)| test_file.suite == number);
+                suite.kind.read_ahead(&own.map(|(_, test_file)| all.name(test_file)).collect::<Vec<_>>());
+            }
+        }
         Box::new(self.test_files().iter().flat_map(|(index, test_file)| self.listed(index, test_file)))
     }
 

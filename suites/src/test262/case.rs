@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase};
+use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase, WarmRun};
 
 use super::choice::imports;
 use super::frontmatter::Frontmatter;
@@ -22,6 +22,21 @@ const HARNESS: &str = "harness";
 const BEFORE_ALL: [&str; 2] = ["assert.js", "sta.js"];
 const BEFORE_ASYNC: &str = "doneprintHandle.js";
 
+/// The keyword, and the specifier of a file that is imported by other means (ShadowRealm).
+const OF_IMPORTS: [&str; 2] = ["import", "_FIXTURE"];
+/// Tests that mention any of these never run warm: hosts start threads or set flags of the engine for them, or they
+/// compare the main realm with a new one.
+const OF_PROCESS: [&str; 8] = [
+    "createRealm",
+    "$262.agent",
+    "atomicsHelper",
+    "CanBlockIsFalse",
+    "$262.gc",
+    "host-gc-required",
+    "async-gc",
+    "IsHTMLDDA",
+];
+
 /// The parts of a test's source that its halves are made from.
 #[derive(Clone, Debug, Default)]
 pub struct TestSource {
@@ -31,6 +46,8 @@ pub struct TestSource {
     pub file: String,
     /// True if the test may import anything.
     pub imports: bool,
+    /// True if it needs what belongs to a whole process.
+    pub needs_process: bool,
 }
 
 /// One half of a test: its arguments, the file made for it, and its judge.
@@ -141,6 +158,22 @@ impl Test262Prepared {
     /// An invalid frontmatter, with its file and line.
     pub fn read(suite: &Arc<Test262Suite>, name: &str, file: String, source: &[u8]) -> Result<Self, String> {
         let matter = Frontmatter::read(source).map_err(|error| format!("{file}:{}: {error}", error.line))?;
+        Ok(Self::new(suite, name, file, matter, source))
+    }
+
+    /// Returns the texts that [`Self::new`] looks for in a source.
+    pub fn texts(host: &Host) -> Vec<&str> {
+        host.mentions().chain(OF_IMPORTS).chain(OF_PROCESS).collect()
+    }
+
+    /// Of `source`, only [these texts](Self::texts) matter.
+    pub fn new(
+        suite: &Arc<Test262Suite>,
+        name: &str,
+        file: String,
+        matter: Frontmatter,
+        source: &[u8],
+    ) -> Self {
         let skipped = match suite.features.refuses(&matter) {
             Some(option) => Some(SkippedByHost { reason: option, by_host: false, line: None }),
             None => suite.host.refuses(name, &matter, source).map(|(reason, line)| SkippedByHost {
@@ -150,10 +183,30 @@ impl Test262Prepared {
             }),
         };
         let mentions = |text: &str| memchr::memmem::find(source, text.as_bytes()).is_some();
-        // Either `import` in the source, or the specifier of a file that is imported by other means (ShadowRealm).
-        let imports = mentions("import") || mentions("_FIXTURE");
-        let source = TestSource { matter, file, imports };
-        Ok(Self { suite: Arc::clone(suite), source, skipped })
+        let imports = OF_IMPORTS.into_iter().any(mentions);
+        let source =
+            TestSource { needs_process: OF_PROCESS.into_iter().any(mentions), matter, file, imports };
+        Self { suite: Arc::clone(suite), source, skipped }
+    }
+
+    /// Returns how a half runs warm, if it may.
+    fn warm(&self, context: &CaseContext<'_>, judge: &Judge) -> Option<Box<WarmRun>> {
+        let (warming, goal) = self.suite.run.options.warm.as_ref().zip(self.suite.host.warm.as_ref())?;
+        let (TestSource { matter, file, imports, needs_process }, host) = (&self.source, &self.suite.host);
+        let Judge::Test262 { harness_reports, .. } = *judge else { return None };
+        let is_special = ["async", "module", "raw"].into_iter().any(|flag| matter.has_flag(flag));
+        if is_special || *imports || *needs_process || !context.status_flags.is_empty() || warming.has_ended()
+        {
+            return None;
+        }
+        let harness = self.source.harness().ok()?;
+        let filling = Filling { harness_reports, ..host.filling(context.strict, &harness, file) };
+        Some(Box::new(WarmRun {
+            args: context.extra_flags.iter().cloned().map(Arg::Text).chain(goal.args(file)).collect(),
+            recipe: filling.recipe(&goal.file(false), goal.harness()),
+            tests: warming.tests,
+            checked: warming.checks(&context.id, context.seed),
+        }))
     }
 }
 
@@ -202,6 +255,7 @@ impl PreparedTest for Test262Prepared {
             None => (judge, expectation),
         };
         Ok(TestCase {
+            warm: self.warm(&context, &judge),
             prefix: context.prefix.to_vec(),
             program: self.suite.program.clone(),
             args,
@@ -242,6 +296,7 @@ mod tests {
             matter: Frontmatter { flags, includes, ..Frontmatter::default() },
             file: "test/a.js".into(),
             imports: false,
+            needs_process: false,
         }
     }
 

@@ -50,6 +50,8 @@ pub struct Host {
     script: Goal,
     raw: Goal,
     module: Option<Goal>,
+    /// How ordinary tests run in a warm engine, if they can.
+    pub warm: Option<Goal>,
     uncaught: Uncaught,
     can_block: bool,
     /// Each with its line.
@@ -79,6 +81,8 @@ struct HostFile {
     raw: Option<GoalFile>,
     #[serde(default)]
     module: Option<GoalFile>,
+    #[serde(default)]
+    warm: Option<GoalFile>,
     error: String,
     #[serde(default)]
     syntax_error: Option<SyntaxErrorSigns>,
@@ -210,6 +214,7 @@ impl Host {
             prelude: file.prelude.as_deref().map(prelude).transpose()?.unwrap_or_default(),
             raw,
             module: file.module.as_ref().map(Goal::read).transpose().map_err(wrong)?,
+            warm: file.warm.as_ref().map(Goal::read_warm).transpose().map_err(wrong)?,
             script,
             uncaught,
             can_block: file.can_block,
@@ -264,6 +269,11 @@ impl Host {
         rule.map(|(line, rule)| (rule.reason.as_str(), Some(*line)))
     }
 
+    /// Returns the texts that [`Self::refuses`] looks for in a source.
+    pub fn mentions(&self) -> impl Iterator<Item = &str> {
+        self.left_out.iter().flat_map(|(_, rule)| &rule.mentions).map(String::as_str)
+    }
+
     /// Returns the pattern that finds an uncaught error in the shell's output.
     pub fn uncaught(&self) -> &Uncaught {
         &self.uncaught
@@ -311,6 +321,17 @@ impl Goal {
             harness: file.harness.as_deref().map(self::pieces).transpose()?,
             file: pieces,
             imports_beside,
+        })
+    }
+
+    /// The engine is started once for many tests, so only its own program may be among its arguments.
+    fn read_warm(file: &GoalFile) -> Result<Self, String> {
+        let goal = Self::read(file)?;
+        let is_fixed = |piece: &Piece| matches!(piece, Piece::Text(_) | Piece::Prelude);
+        let fits = goal.args.iter().all(|arg| matches!(arg, Arg::Text(_) | Arg::Harness))
+            && goal.harness().is_some_and(|pieces| pieces.iter().all(is_fixed));
+        fits.then_some(goal).ok_or_else(|| {
+            format!("[warm] takes only {HARNESS} in 'args', and only %{{prelude}} in 'harness'")
         })
     }
 
@@ -443,6 +464,8 @@ mod tests {
                 memory: Memory::default(),
                 left_behind: Vec::new(),
                 started: None,
+                cached: false,
+                warmth: None,
             };
             for expected in [Phase::Parse, Phase::Resolution, Phase::Runtime] {
                 let judge_ = Judge::Test262 {

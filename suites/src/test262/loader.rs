@@ -12,7 +12,7 @@ use crate::expectations::StatusFile;
 use crate::files::select::Pattern;
 use crate::kind::opening::Typed;
 use crate::kind::{Candidate, Loader, Opened, Opening, VariantChoice};
-use crate::kit::error::OpenError;
+use crate::kit::error::{HostError, OpenError};
 use crate::syntax::read::read_if_there;
 use crate::v8::dialect::{Layout, SuiteRules, TEST262, looks_like_test262};
 use crate::v8::facts::{D8, RunFacts};
@@ -44,12 +44,17 @@ impl Test262Loader {
         let shown = path.strip_prefix(run.root()).unwrap_or(&path);
         let status = StatusFile::read(shown, &String::from_utf8_lossy(&bytes), opening.reading)?;
         let program = run.program(D8);
+        let host = self.host(&program)?;
+        if run.options.warm.is_some() && host.warm.is_none() {
+            return Err(HostError::Cold(host.kind).into());
+        }
         let suite = Test262Suite {
             walk: walk_rules(rules, &SuiteConfig::default(), false),
-            host: self.host(&program)?,
+            host,
             features: FeatureFilter::read(run.root(), &run.options.features)?,
             program,
             variants: VariantChoice::default(),
+            ahead: Default::default(),
             run: Arc::clone(run),
         };
         Ok(Opened { suite: Some(Box::new(Arc::new(suite))), status, ..Opened::default() })
@@ -85,9 +90,10 @@ impl Loader for Test262Loader {
 
     fn unused_options(&self) -> Option<&'static str> {
         let options = &self.run.options;
-        let given = options.host.is_some() || !options.features.is_empty();
-        (given && self.whole_tree().is_none())
-            .then_some("--host and --features are ignored: they apply only to a checkout of test262 itself")
+        let given = options.host.is_some() || !options.features.is_empty() || options.warm.is_some();
+        (given && self.whole_tree().is_none()).then_some(
+            "--host, --features and --warm are ignored: they apply only to a checkout of test262 itself",
+        )
     }
 
     fn pattern(&self, dir: &Path, _: &str, typed: Typed<'_>) -> Option<Pattern> {

@@ -19,6 +19,7 @@ mod frontmatter;
 mod host;
 mod labels;
 mod loader;
+mod read_ahead;
 mod suite;
 mod suite_kind;
 mod template;

@@ -1,12 +1,13 @@
 //! A bare checkout as a suite.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::Program;
 
 use super::choice::FeatureFilter;
 use super::host::Host;
+use super::read_ahead::ReadAhead;
 use crate::files::walk::WalkRules;
 use crate::kind::VariantChoice;
 use crate::v8::facts::RunFacts;
@@ -28,6 +29,8 @@ pub struct Test262Suite {
     pub program: Program,
     /// The variants that the tests run in.
     pub variants: VariantChoice,
+    /// What a listing has read in advance.
+    pub ahead: OnceLock<ReadAhead>,
 }
 
 impl Test262Suite {

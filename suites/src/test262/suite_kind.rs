@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flotilla_messages::{Program, Trial};
 
 use super::case::Test262Prepared;
+use super::read_ahead::ReadAhead;
 use super::suite::{TESTS, Test262Suite};
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, walk};
@@ -65,11 +66,20 @@ impl SuiteKind for Arc<Test262Suite> {
         Source::File(self.tests_dir().join(format!("{}{EXTENSION}", test.name)))
     }
 
+    fn read_ahead(&self, names: &[&str]) {
+        let cache = self.run.options.cache.as_ref().map(|cache| cache.join("frontmatter"));
+        let texts = Test262Prepared::texts(&self.host);
+        self.ahead.get_or_init(|| ReadAhead::new(&self.tests_dir(), names, &texts, cache.as_deref()));
+    }
+
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
         if !FileKey::unpack(test.key.0).utf8 {
             return Err("its file name is not UTF-8".into());
         }
         let file = format!("{TESTS}/{}{EXTENSION}", test.name);
+        if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
+            return Ok(Box::new(Test262Prepared::new(self, test.name, file, matter, texts.as_bytes())));
+        }
         let path = self.run.root().join(&file);
         let source = read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         Ok(Box::new(Test262Prepared::read(self, test.name, file, &source)?))

@@ -21,6 +21,26 @@ pub(super) struct Kind {
     machine: u16,
 }
 
+impl Kind {
+    /// Returns the architecture as Rust names it, if it is a known one.
+    pub(super) fn arch(self) -> Option<&'static str> {
+        let is_wide = self.class == 2;
+        Some(match self.machine {
+            3 => "x86",
+            8 if is_wide => "mips64",
+            8 => "mips",
+            21 => "powerpc64",
+            22 if is_wide => "s390x",
+            40 => "arm",
+            62 => "x86_64",
+            183 => "aarch64",
+            243 if is_wide => "riscv64",
+            258 if is_wide => "loongarch64",
+            _ => return None,
+        })
+    }
+}
+
 /// The dynamic linking information of a program or library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Object {

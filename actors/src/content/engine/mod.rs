@@ -27,4 +27,4 @@ mod version;
 pub use beside::with_files_beside;
 pub use elf::ElfError;
 pub use host::Host;
-pub use survey::{Survey, SurveyError, survey};
+pub use survey::{Survey, SurveyError, runs_here, survey};

@@ -34,6 +34,8 @@ pub struct Survey {
     pub libraries: BTreeMap<String, PathBuf>,
     /// The first engine that is not an ELF program, such as a script: it is unknown what it loads.
     pub not_elf: Option<PathBuf>,
+    /// The architecture of the engines, if they were built for another one than this machine runs.
+    pub foreign_arch: Option<&'static str>,
 }
 
 /// Why it is unknown what engines need, or why that cannot be sent. The message reads well after "cannot ".
@@ -69,6 +71,8 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
         match elf::read(engine)? {
             // A program that is started through a link finds libraries next to itself, not next to the link.
             Some(object) => {
+                found.foreign_arch =
+                    found.foreign_arch.or(object.kind.arch().filter(|arch| !runs_here(arch)));
                 let path = engine.canonicalize().unwrap_or_else(|_| engine.clone());
                 open.push((path, object, Vec::new()));
             }
@@ -102,6 +106,12 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
     versions.retain(|version| !sent.contains(&version.library));
     found.versions = highest(versions);
     Ok(found)
+}
+
+/// Whether this machine may run programs for an architecture: its own, or the 32-bit one before it.
+pub fn runs_here(arch: &str) -> bool {
+    let own = std::env::consts::ARCH;
+    arch == own || matches!((arch, own), ("x86", "x86_64") | ("arm", "aarch64"))
 }
 
 /// Whether a library lies directly in one of these directories, and is therefore sent with their other files.

@@ -38,6 +38,8 @@ pub struct Selection {
     pub chosen: Vec<PathBuf>,
     /// Further files and directories, from anywhere.
     pub placed: Vec<Placed>,
+    /// Files with credentials. They are left out under any of their names.
+    pub withheld: Vec<PathBuf>,
 }
 
 /// A file or directory that gets a place in the tree, such as the engine.
@@ -117,8 +119,15 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let (mut scanned, mut links) = (Vec::new(), Vec::new());
     let placed = bases.into_iter().skip(1).map(|base| base.place).collect();
     let mut unsent = UnsentInputs { reasons: BTreeMap::new(), placed };
+    let withheld: Vec<_> =
+        selection.withheld.iter().flat_map(fs::metadata).map(|meta| Stat::of(&meta)).collect();
     for (place, shipped) in shipped {
         let leaf = match shipped {
+            Shipped::File { stat, .. }
+                if withheld.iter().any(|it| (it.dev, it.ino) == (stat.dev, stat.ino)) =>
+            {
+                continue;
+            }
             Shipped::Unsent(reason) => {
                 unsent.reasons.insert(place, reason);
                 continue;
@@ -234,11 +243,15 @@ fn ship(
         return Err(ScanError::Special(path.clone()));
     }
     let began = unix_nanos();
-    let meta = fs::symlink_metadata(path).map_err(ScanError::io(path))?;
-    let stat = Stat::of(&meta);
-    let (digest, stat, content, read) = match cache.get(&stat) {
-        Some(digest) if meta.is_file() => (digest, stat, None, false),
-        _ => {
+    let meta =
+        (!cache.is_empty()).then(|| fs::symlink_metadata(path)).transpose().map_err(ScanError::io(path))?;
+    let known = meta
+        .filter(fs::Metadata::is_file)
+        .map(|meta| Stat::of(&meta))
+        .and_then(|stat| Some((cache.get(&stat)?, stat)));
+    let (digest, stat, content, read) = match known {
+        Some((digest, stat)) => (digest, stat, None, false),
+        None => {
             let file::Content { digest, stat, content } = file::digest(path)?;
             let take = |left: u64| left.checked_sub(stat.size);
             let content = content.filter(|_| room.fetch_update(Relaxed, Relaxed, take).is_ok());

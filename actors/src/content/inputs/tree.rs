@@ -1,12 +1,13 @@
 //! The Merkle tree of a selection.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
+use flotilla_messages::port::work::LARGE_BLOB;
 
 use super::error::ScanError;
 use super::unsent::UnsentInputs;
@@ -30,6 +31,27 @@ pub struct Tree {
 }
 
 impl Tree {
+    /// Returns the answer to `WantAll`: the directories of each level, and then the small files.
+    pub fn all_small(&self) -> Vec<Vec<Digest>> {
+        let (mut batches, mut level, mut seen) = (Vec::new(), vec![self.root], BTreeSet::from([self.root]));
+        while !level.is_empty() {
+            let mut below = Vec::new();
+            for directory in
+                level.iter().filter_map(|digest| Directory::decode(self.directories.get(digest)?).ok())
+            {
+                below.extend(directory.entries().iter().filter_map(|entry| match entry.node {
+                    EntryKind::Directory { digest } => seen.insert(digest).then_some(digest),
+                    _ => None,
+                }));
+            }
+            batches.push(std::mem::replace(&mut level, below));
+        }
+        let small =
+            self.files.iter().filter(|(digest, source)| source.size < LARGE_BLOB && !seen.contains(digest));
+        batches.push(small.map(|(digest, _)| *digest).collect());
+        batches
+    }
+
     /// Returns the size of a blob in bytes; 0 if the tree does not contain it.
     pub fn size(&self, digest: &Digest) -> u64 {
         let directory = || self.directories.get(digest).map(|blob| blob.len() as u64);

@@ -9,24 +9,25 @@ use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, MessageResult,
     Recipient, ResponseActFuture,
 };
-use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
+use flotilla_messages::{Exit, Fingerprint};
 use tokio::sync::oneshot;
 
 use super::fetch::{Dialler, FetchRequest, Fetcher, StopFetch};
-use super::input_store::{CleanUp, InputStore, Laid, LayOut, Put, StoreError, SurveyInputs};
+use super::input_store::InputStore;
 use super::job::{Place, host_setup};
 use super::messages::{FetchEnded, SessionEvent};
 use super::mishaps::Mishaps;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
+use super::store_requests::{CleanUp, Lack, Laid, LayOut, Put, StoreError, SurveyInputs};
 use super::upkeep::SuspectWorkspace;
 use crate::execution::confine::Confinement;
-use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
+use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseResult};
 use crate::execution::job_host::{HostOwner, JobHost};
 use crate::execution::marker::RunId;
 use crate::kit::runtime;
@@ -63,8 +64,8 @@ pub struct SessionDeps {
     pub confinement: Result<Confinement, String>,
     /// Number of tests that run at a time.
     pub jobs: NonZeroUsize,
-    /// How other peers are dialled.
-    pub dialler: Dialler,
+    /// How other peers are dialled; `None` if there are none.
+    pub dialler: Option<Dialler>,
 }
 
 /// The client that a session serves.
@@ -148,11 +149,17 @@ impl WorkSession {
             // Before the client sends its inputs in vain.
             return context.notify(SessionInput(Input::Broken(reason.clone())));
         }
-        let survey = SurveyInputs { job: self.client.id, client: self.client.key, root: packet.root };
+        let survey = SurveyInputs {
+            job: self.client.id,
+            client: self.client.key,
+            root: packet.root,
+            offers_all: packet.offers_all,
+        };
         let asked = wrap_future::<_, Self>(self.deps.inputs.send(survey));
         context.spawn(asked.map(|answer, this, context| {
             let input = match answer {
-                Ok(Ok(missing)) => Input::Surveyed(missing),
+                Ok(Ok(Lack::Blobs(missing))) => Input::Surveyed(missing),
+                Ok(Ok(Lack::All)) => Input::LacksAll,
                 Ok(Err(error)) => broken(&error),
                 Err(_) => this.no_inputs(),
             };
@@ -254,6 +261,13 @@ impl WorkSession {
     }
 }
 
+/// Whether a test ended by a signal with which jobs are ended, or as a shell does whose command got one.
+fn was_killed(result: &LeaseResult) -> bool {
+    let LeaseResult::Judged(judged) = result else { return false };
+    let output = &judged.run.output;
+    !output.timed_out && matches!(output.exit, Exit::Signal(9 | 15) | Exit::Code(137 | 143))
+}
+
 fn broken(error: &StoreError) -> Input {
     match error {
         StoreError::Crowded => Input::Stop(error.to_string()),
@@ -302,7 +316,10 @@ impl CoreActor for WorkSession {
             Effect::Survey => self.survey(context),
             Effect::Store(pack) => self.arriving = Some(pack),
             Effect::Fetch { blobs, holder, ticket } => {
-                let SessionDeps { inputs, dialler, settings, .. } = &self.deps;
+                let SessionDeps { inputs, dialler: Some(dialler), settings, .. } = &self.deps else {
+                    return context
+                        .notify(SessionInput(Input::Refuse("a worker knows no other peers".into())));
+                };
                 let (job, client, patience) = (self.client.id, self.client.key, settings.patience.piece);
                 let request = FetchRequest { job, client, blobs, holder, ticket, patience };
                 let ended = context.address().recipient();
@@ -433,6 +450,13 @@ impl Handler<ExecutorEvent> for WorkSession {
             | ExecutorEventKind::Slots(_)
             | ExecutorEventKind::IsolatesSerial
             | ExecutorEventKind::HasChanges => return,
+            ExecutorEventKind::Finished { lease, ending }
+                if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
+            {
+                let finished = SessionInput(Input::Finished { lease: lease.0, ending });
+                context.notify_later(finished, self.deps.settings.hold_killed);
+                return;
+            }
             ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),

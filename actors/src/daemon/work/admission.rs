@@ -8,7 +8,7 @@ use flotilla_messages::packet::{Engine, Native, SignedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{Arg, Fingerprint, Part, ProcessSetup, Program, TestCase};
 
-use crate::content::engine::Host;
+use crate::content::engine::{Host, runs_here};
 
 /// The values that a packet is checked against.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, Strin
 /// Checks whether programs can run here, as far as that is known before they have arrived.
 fn fits(native: &Native, host: &Host) -> Result<(), String> {
     let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
-    if (native.os.as_str(), native.arch.as_str()) != (os, arch) {
+    if native.os != os || !runs_here(&native.arch) {
         let made = format!("{} {}", untrusted_text(&native.os, NAME), untrusted_text(&native.arch, NAME));
         return Err(format!("the engine is for {made}, this machine is {os} {arch}"));
     }
@@ -91,7 +91,7 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
     let process = case.process.as_deref();
     let input = process.and_then(ProcessSetup::input).map(|arg| ("the input", arg));
     let expected = case.expected_file.iter().map(|arg| ("the expected output", arg)).chain(input);
-    let args = case.args.iter().chain(setup.iter().flat_map(|setup| &setup.args));
+    let args = case.all_args().chain(setup.iter().flat_map(|setup| &setup.args));
     for (what, arg) in args.map(|arg| ("an argument", arg)).chain(expected) {
         match arg {
             Arg::Path(path) | Arg::Embedded { path, .. } => below(what, path)?,
@@ -102,7 +102,7 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
             }
         }
     }
-    if let Some(recipe) = &case.recipe {
+    for recipe in case.all_recipes() {
         for part in recipe.all_parts() {
             match part {
                 Part::Text(_) => {}
@@ -212,6 +212,7 @@ pub(super) mod tests {
 
     pub fn packet() -> WorkPacket {
         WorkPacket {
+            offers_all: false,
             recipient: policy().own,
             exporter: policy().exporter,
             root: Digest::of(b"root"),

@@ -24,8 +24,9 @@ use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use tokio::time::{Instant, timeout};
 
-use super::input_store::{Cut, CutOut, Fetched, GiveUp, InputStore, PutFetched};
+use super::input_store::InputStore;
 use super::messages::FetchEnded;
+use super::store_requests::{Cut, CutOut, Fetched, GiveUp, PutFetched};
 use crate::daemon::registry::GetWorkAddress;
 use crate::kit::rate_limit::StrangerLog;
 use crate::net::link::{

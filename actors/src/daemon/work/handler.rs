@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use super::actor::{DismissSession, GetJobActivity, ServedClient, SessionDeps, SessionInput, WorkSession};
 use super::admission::AdmissionPolicy;
 use super::fetch::{self, Dialler, MOST_SERVED};
-use super::input_store::{self, InputStore, StorePaths};
+use super::input_store::{InputStore, StorePaths};
 use super::logbook::Logbook;
 use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
 use super::queue::{ClientQueue, Effect, Input};
@@ -60,8 +60,8 @@ pub struct WorkDependencies {
     pub settings: WorkSettings,
     /// How jobs are confined, or why they are refused.
     pub confinement: Result<Confinement, String>,
-    /// How other peers are dialled.
-    pub dialler: Dialler,
+    /// How other peers are dialled; `None` if there are none.
+    pub dialler: Option<Dialler>,
     /// Receives what this machine is doing.
     pub activity: Recipient<OwnActivity>,
 }
@@ -145,10 +145,10 @@ pub struct StopWork {
 }
 
 impl WorkHandler {
-    /// Creates the actor of this listener. Must be called in an actix `System`. Reads some of this machine's libraries,
+    /// Creates the actor of this listener; a worker has none. Must be called in an actix `System`. Reads some of this machine's libraries,
     /// which takes a few milliseconds.
     pub fn new(
-        listening: Listening,
+        listening: Option<Listening>,
         dependencies: WorkDependencies,
         load: Recipient<ClientLoad>,
         watch: DeathWatch<DaemonEvent>,
@@ -176,7 +176,7 @@ impl WorkHandler {
             load,
             logbook: Logbook::default(),
             activity,
-            listening: Some(listening),
+            listening,
             stopping: None,
             effects: Vec::new(),
             watch,
@@ -431,6 +431,14 @@ impl Handler<GetClientLoad> for WorkHandler {
     }
 }
 
+impl Handler<SweepInputs> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, sweep: SweepInputs, _: &mut Self::Context) {
+        self.deps.inputs.do_send(sweep);
+    }
+}
+
 impl Handler<OwnRun> for WorkHandler {
     type Result = ();
 
@@ -514,7 +522,7 @@ impl Handler<StopWork> for WorkHandler {
                 log::warn!(target: "work", "a job was not cleaned up in time");
             }
             // The actor may already be gone after a panic.
-            let _ = inputs.send(input_store::StopInputStore).await;
+            let _ = inputs.send(super::store_requests::StopInputStore).await;
         };
         Box::pin(wrap_future::<_, Self>(stopped).map(|(), _, context| context.stop()))
     }

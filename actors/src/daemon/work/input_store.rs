@@ -7,15 +7,19 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use actix::{Actor, Handler, Message, SyncContext};
+use actix::{Actor, Handler, SyncContext};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{
-    Digest, LARGEST_DIRECTORY, Pack, PackPart, Packer, Survey as Tree, SurveyError, TreeLimits, Unpacked,
-    survey,
+    Digest, LARGEST_DIRECTORY, Pack, PackPart, Packer, Survey as Tree, TreeLimits, Unpacked, survey,
 };
 use flotilla_messages::port::activity::StoreSize;
+use flotilla_messages::port::work::LARGE_BLOB;
 use walkdir::WalkDir;
 
+use super::store_requests::{
+    CleanUp, Cut, CutOut, Fetched, GiveUp, Lack, Laid, LayOut, Put, PutFetched, StopInputStore, StoreError,
+    SurveyInputs,
+};
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::cleaning::Retention;
 use crate::content::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
@@ -37,159 +41,6 @@ pub struct StorePaths {
     pub user: Option<u32>,
 }
 
-/// The reason why a job's inputs cannot be provided. Its text reads well after "cannot work for you: ".
-#[derive(Debug, thiserror::Error)]
-pub enum StoreError {
-    /// A system call failed.
-    #[error("cannot {doing} {}: {source}", path.display())]
-    Io {
-        /// The operation that was tried.
-        doing: &'static str,
-        /// The directory that it was tried on.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
-    /// The blob store failed, or rejected a blob.
-    #[error(transparent)]
-    Blob(#[from] BlobError),
-    /// The workspace cannot be made to match the tree.
-    #[error(transparent)]
-    Workspace(#[from] WorkspaceError),
-    /// The tree is malformed, or exceeds its limits.
-    #[error(transparent)]
-    Tree(#[from] SurveyError),
-    /// The received bytes are not a valid pack.
-    #[error(transparent)]
-    Pack(#[from] flotilla_messages::inputs::PackError),
-    /// A blob arrived that was not requested.
-    #[error("received blob {0}, which was not requested")]
-    Unasked(Digest),
-    /// The size of a blob does not fit its use in the tree.
-    #[error("received blob {digest} with {total} bytes, expected {expected}")]
-    Total {
-        /// The digest of the blob.
-        digest: Digest,
-        /// The size that the sender states, in bytes.
-        total: u64,
-        /// The size or the kind that the tree requires.
-        expected: String,
-    },
-    /// The disk is too small for a workspace that needs this many more bytes.
-    #[error("not enough disk space for {} MiB of inputs (work.min-free-disk)", .0.div_ceil(1 << 20))]
-    TooLarge(u64),
-    /// The store is full while other jobs use it. The client may try again.
-    #[error("the inputs of other runs fill its store (work.store-limit)")]
-    Crowded,
-    /// There is no such job.
-    #[error("internal error: no job")]
-    NoJob,
-}
-
-/// Returns which blobs of this client's tree are missing. Begins the client's job if it has not begun.
-#[derive(Message)]
-#[rtype(result = "Result<Vec<Digest>, StoreError>")]
-pub struct SurveyInputs {
-    /// The job, by the link of its client.
-    pub job: LinkId,
-    /// The key of the client.
-    pub client: Fingerprint,
-    /// The digest of the tree's root directory.
-    pub root: Digest,
-}
-
-/// Stores a pack whose blobs are all wanted by the job on this link. Returns the number of blobs still to come.
-#[derive(Message)]
-#[rtype(result = "Result<usize, StoreError>")]
-pub struct Put(pub LinkId, pub Pack);
-
-/// Stores a pack from another peer, provided that it contains only these blobs.
-#[derive(Message)]
-#[rtype(result = "Result<Fetched, StoreError>")]
-pub struct PutFetched {
-    /// The job, by the link of its client.
-    pub job: LinkId,
-    /// The pack that arrived.
-    pub pack: Pack,
-    /// The blobs that were requested from that peer.
-    pub only: BTreeSet<Digest>,
-}
-
-/// The result of [`PutFetched`].
-#[derive(Debug)]
-pub struct Fetched {
-    /// The number of blobs still to come, of all that the job wants.
-    pub left: usize,
-    /// The blobs of the pack that are now complete.
-    pub whole: Vec<Digest>,
-}
-
-/// Discards the parts of these blobs that have arrived. Returns the number of blobs still to come.
-#[derive(Message)]
-#[rtype(result = "usize")]
-pub struct GiveUp {
-    /// The job, by the link of its client.
-    pub job: LinkId,
-    /// The digests of the blobs.
-    pub blobs: BTreeSet<Digest>,
-}
-
-/// Reads a piece of a large blob, to be sent to another peer. Returns `None` unless the blob is in the store and is a
-/// file of this job.
-#[derive(Message)]
-#[rtype(result = "Result<Option<Cut>, StoreError>")]
-pub struct CutOut {
-    /// The job, by the link of its client.
-    pub job: LinkId,
-    /// The digest of the blob.
-    pub digest: Digest,
-    /// Where the piece begins, in bytes.
-    pub offset: u64,
-}
-
-/// A piece of a blob.
-#[derive(Debug)]
-pub struct Cut {
-    /// A pack with this piece only.
-    pub pack: Pack,
-    /// Where the next piece begins, in bytes; `None` after the last one.
-    pub next: Option<u64>,
-}
-
-/// Makes the client's workspace match the tree.
-#[derive(Message)]
-#[rtype(result = "Result<Laid, StoreError>")]
-pub struct LayOut {
-    /// The job, by the link of its client.
-    pub job: LinkId,
-    /// The name of the job's directory for temporary files.
-    pub tmp: String,
-}
-
-/// The result of [`LayOut`].
-#[derive(Debug)]
-pub enum Laid {
-    /// The workspace is complete.
-    Out {
-        /// The directory where the tests run.
-        root: PathBuf,
-        /// The job's empty directory for temporary files.
-        tmp: PathBuf,
-    },
-    /// Blobs have disappeared from the store, or are damaged.
-    Lacking,
-}
-
-/// Ends the job on this link. None of its processes may still be running.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct CleanUp(pub LinkId);
-
-/// Ends all jobs and closes the store, which saves when blobs were last used.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct StopInputStore;
-
 /// The blob store, and the workspaces of the current jobs.
 pub struct InputStore {
     paths: StorePaths,
@@ -209,6 +60,9 @@ struct StoreJob {
     files: BTreeSet<Digest>,
     /// Blobs that have not arrived yet, with the size that the tree states. For directories, the tree states none.
     wanted: BTreeMap<Digest, Option<u64>>,
+    /// While the client sends all without being asked: what has arrived. It sends what other jobs have stored, too.
+    pushed: Option<BTreeSet<Digest>>,
+    root: Digest,
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
     laying: Option<Laying>,
@@ -277,6 +131,8 @@ impl InputStore {
                     pin: None,
                     files,
                     wanted,
+                    pushed: None,
+                    root,
                     workspace,
                     laying,
                     laid: None,
@@ -292,8 +148,11 @@ impl InputStore {
             job.wanted = files_wanted(&files, laying.tree());
             return Ok(files);
         }
-        let found =
-            survey(root, &TreeLimits::default(), |digest| store.read(digest).map_err(StoreError::from))?;
+        let is_to_come = |digest: &Digest| job.pushed.as_ref().is_some_and(|pushed| !pushed.contains(digest));
+        let read = |digest: &Digest| {
+            if is_to_come(digest) { Ok(None) } else { store.read(digest).map_err(StoreError::from) }
+        };
+        let found = survey(root, &TreeLimits::default(), read)?;
         let all = || {
             let directories = found.directories.iter().map(|place| place.digest);
             directories.chain(found.missing.iter().copied()).chain(found.files.keys().copied())
@@ -311,6 +170,9 @@ impl InputStore {
         }
         let files = store.missing(found.files.keys().copied());
         job.wanted = files_wanted(&files, &found);
+        let is_pushed = |(digest, size): &(&Digest, &u64)| **size < LARGE_BLOB && is_to_come(digest);
+        let pushed: BTreeMap<_, _> =
+            found.files.iter().filter(is_pushed).map(|(digest, size)| (*digest, Some(*size))).collect();
         job.files = found.files.keys().copied().collect();
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
@@ -324,6 +186,12 @@ impl InputStore {
             return Err(StoreError::TooLarge(bytes));
         }
         retention.make_room(work, store, self.jobs.values().map(StoreJob::bytes_to_come).sum());
+        if let Some(job) = self.jobs.get_mut(&id)
+            && job.pushed.take().is_some()
+        {
+            // The next survey asks for the large files.
+            job.wanted = pushed;
+        }
         Ok(files)
     }
 
@@ -339,11 +207,17 @@ impl InputStore {
         })?;
         for part in unpacked.parts().filter(PackPart::is_last) {
             job.wanted.remove(&part.digest);
+            job.pushed.iter_mut().for_each(|pushed| _ = pushed.insert(part.digest));
         }
         if let Some(laying) = &mut job.laying {
             laying.take(&unpacked)?;
         }
-        Ok(job.wanted.len())
+        if job.pushed.is_some() && job.wanted.is_empty() {
+            // The next level is on its way already.
+            let (client, root) = (job.client, job.root);
+            self.survey(id, client, root)?;
+        }
+        Ok(self.jobs.get(&id).map_or(0, |job| job.wanted.len()))
     }
 
     fn put_fetched(&mut self, PutFetched { job, pack, only }: &PutFetched) -> Result<Fetched, StoreError> {
@@ -508,10 +382,16 @@ impl Actor for InputStore {
 }
 
 impl Handler<SurveyInputs> for InputStore {
-    type Result = Result<Vec<Digest>, StoreError>;
+    type Result = Result<Lack, StoreError>;
 
     fn handle(&mut self, asked: SurveyInputs, _: &mut Self::Context) -> Self::Result {
-        self.survey(asked.job, asked.client, asked.root)
+        let wants_all = asked.offers_all && self.jobs.is_empty() && self.store()?.usage().used == 0;
+        let missing = self.survey(asked.job, asked.client, asked.root)?;
+        let Some(job) = self.jobs.get_mut(&asked.job).filter(|_| wants_all) else {
+            return Ok(Lack::Blobs(missing));
+        };
+        job.pushed = Some(BTreeSet::new());
+        Ok(Lack::All)
     }
 }
 

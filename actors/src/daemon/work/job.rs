@@ -4,12 +4,12 @@ use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::packet::{Elsewhere, Engine, WorkPacket};
+use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 
 use super::admission::environment;
 use super::settings::WorkSettings;
-use crate::execution::confine::{Confinement, guest_user};
+use crate::execution::confine::Confinement;
 use crate::execution::job_host::{BestConfinement, HostSetup, detect};
 use crate::execution::marker::RunId;
 use crate::execution::pool::ClientPaths;
@@ -26,11 +26,15 @@ pub struct Place {
     pub tmp: PathBuf,
 }
 
-/// Finds out how the jobs of a daemon with this home are confined.
+/// Finds out how the jobs of a daemon with this home are confined, if their tests run as `user`.
 ///
 /// # Errors
 /// Why they cannot be confined as the settings demand.
-pub async fn confinement(home: &Path, settings: &WorkSettings) -> Result<BestConfinement, String> {
+pub async fn confinement(
+    home: &Path,
+    settings: &WorkSettings,
+    user: Option<u32>,
+) -> Result<BestConfinement, String> {
     let home =
         std::path::absolute(home).map_err(|error| format!("cannot find the home directory: {error}"))?;
     // The built-in shell is this program itself.
@@ -42,7 +46,7 @@ pub async fn confinement(home: &Path, settings: &WorkSettings) -> Result<BestCon
         read: read.iter().cloned().chain([home.clone().into()]).collect(),
         write: Vec::new(),
         hide: std::env::home_dir().into_iter().chain([home]).map(Into::into).collect(),
-        user: guest_user(),
+        user,
     };
     match detect(&settings.job_host, least).await {
         Ok(best) => Ok(BestConfinement { confinement: Confinement { read, ..best.confinement }, ..best }),
@@ -81,26 +85,11 @@ pub fn host_setup(
         builtin: settings.builtin.clone(),
         output_cap: usize::try_from(packet.output_cap.min(MOST_OUTPUT)).unwrap_or(usize::MAX),
         memory: packet.memory,
-        client: Some(ClientPaths { rewrite: rewrite(place, &packet.client_root, elsewhere) }),
+        client: Some(ClientPaths::of(&place.root, &place.tmp, &packet.client_root, elsewhere)),
         probes: native.map(|native| native.probes.clone()).unwrap_or_default(),
         trials: packet.trials.clone(),
         ..HostSetup::bare(Confinement { write, ..confinement })
     }
-}
-
-/// Returns which local paths become which paths of the client. Directories that are in the workspace here but elsewhere
-/// on the client's machine come before the tree, because they are below it.
-fn rewrite(place: &Place, client_root: &str, elsewhere: &[Elsewhere]) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let bytes = |path: &Path| path.as_os_str().as_encoded_bytes().to_vec();
-    let elsewhere = elsewhere
-        .iter()
-        .map(|elsewhere| (bytes(&place.root.join(&elsewhere.place)), elsewhere.path.as_bytes().to_vec()));
-    elsewhere
-        .chain([
-            (bytes(&place.root), client_root.as_bytes().to_vec()),
-            (bytes(&place.tmp), b"$TMPDIR".to_vec()),
-        ])
-        .collect()
 }
 
 /// Returns the LD_LIBRARY_PATH of a job's tests, if libraries were sent along.
@@ -112,13 +101,15 @@ fn libraries(place: &Place, libraries: &[String]) -> Option<OsString> {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::packet::Elsewhere;
+
     use super::*;
 
     #[test]
     fn an_engine_outside_the_tree_has_the_clients_path() {
         let place = Place { root: "/w/root".into(), tmp: "/w/tmp".into() };
         let elsewhere = [Elsewhere { place: ".flotilla/engine/0".into(), path: "/opt".into() }];
-        let client = ClientPaths { rewrite: rewrite(&place, "/home/ada/v8", &elsewhere) };
+        let client = ClientPaths::of(&place.root, &place.tmp, "/home/ada/v8", &elsewhere);
         let told = client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
         assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");
         let dirs = libraries(&place, &[".flotilla/lib".into(), "out".into()]);

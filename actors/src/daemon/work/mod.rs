@@ -33,6 +33,7 @@
 //! | `referrals` | how often a client may send this machine to other peers for blobs |
 //! | `fetch` | large blobs from peer to peer |
 //! | `input_store` | the inputs on disk, on a separate thread |
+//! | `store_requests` | its messages and errors |
 //! | `upkeep` | orders to the input store that belong to no job |
 //! | `logbook` | adds up what jobs and own runs do, for people who watch |
 //! | `mishaps` | what has gone wrong in a job |
@@ -58,9 +59,10 @@ pub mod session;
 mod session_tests;
 mod settings;
 pub mod sharing;
+mod store_requests;
 mod upkeep;
 
-pub use admission::AdmissionPolicy;
+pub use admission::{AdmissionPolicy, environment};
 pub use fetch::Dialler;
 pub use handler::{
     ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, StopWork, WorkDependencies, WorkHandler,
@@ -69,4 +71,5 @@ pub use input_store::StorePaths;
 pub use job::confinement;
 pub use messages::ClientLoad;
 pub use patience::Patience;
-pub use settings::WorkSettings;
+pub use settings::{OUTGOING, WorkSettings};
+pub(super) use upkeep::SweepInputs;

@@ -117,6 +117,8 @@ impl Loop {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         };
         let judgement = Judgement { outcome: Outcome::Pass, why: None };
         let judged = Judged::of(lease.case, output, judgement);

@@ -181,6 +181,10 @@ impl Session {
         match (input, self.state) {
             (Input::Said(message), _) => self.message(now, message, effects),
             (Input::Surveyed(missing), SessionState::Surveying) => self.surveyed(now, missing, effects),
+            (Input::LacksAll, SessionState::Surveying) => {
+                (self.state, self.until) = (SessionState::Receiving, Some(now + self.patience.pack));
+                effects.push(Effect::Send(WorkMessage::WantAll));
+            }
             (Input::Stored { left }, state) => {
                 self.storing = self.storing.saturating_sub(1);
                 if state == SessionState::Receiving {
@@ -276,6 +280,7 @@ impl Session {
             (
                 WorkMessage::Queue { .. }
                 | WorkMessage::Want(_)
+                | WorkMessage::WantAll
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
                 | WorkMessage::JobDied { .. }

@@ -82,6 +82,8 @@ fn judged(outcome: Outcome, text: usize) -> LeaseResult {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
     LeaseResult::Judged(Box::new(Judged::of(case("a"), output, judgement)))

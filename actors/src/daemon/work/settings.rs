@@ -2,13 +2,19 @@
 
 use std::ffi::OsString;
 use std::num::NonZeroU16;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_messages::Extent;
 
+use super::input_store::StorePaths;
 use super::patience::Patience;
+use crate::content::cleaning::Retention;
 use crate::execution::confine::JobNetwork;
 use crate::execution::limits::JobLimits;
+
+/// The maximum number of bytes that may wait for one client: enough for the output of dozens of failing tests.
+pub const OUTGOING: usize = 128 << 20;
 
 /// The settings for running the tests of peers.
 #[derive(Clone, Debug)]
@@ -39,6 +45,22 @@ pub struct WorkSettings {
     pub drain: Duration,
     /// The timeouts for clients.
     pub patience: Patience,
+    /// How long the result of a test that SIGTERM or SIGKILL has ended is held back. A batch system signals all processes
+    /// of a job, in any order: if this one is next, the result is not the test's own, and is never sent.
+    pub hold_killed: Duration,
+}
+
+impl WorkSettings {
+    /// Returns these directories with the limits of the store. `user` is that of tests, if not that of this process.
+    pub fn store_paths(&self, blobs: PathBuf, work: PathBuf, user: Option<u32>) -> StorePaths {
+        let retention = Retention {
+            blob_age: self.store_age,
+            workspace_age: self.workspace_age,
+            workspace_limit: self.workspace_limit,
+            free_disk: self.limits.free_disk,
+        };
+        StorePaths { blobs, work, limit: self.store_limit, retention, user }
+    }
 }
 
 impl Default for WorkSettings {
@@ -59,6 +81,7 @@ impl Default for WorkSettings {
             clients: NonZeroU16::MIN.saturating_add(15),
             drain: Duration::from_secs(60),
             patience: Patience::default(),
+            hold_killed: Duration::ZERO,
         }
     }
 }

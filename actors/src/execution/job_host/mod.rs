@@ -35,4 +35,5 @@ mod supervisor;
 pub use detect::{BestConfinement, detect};
 pub use handle::{HostOwner, JobHost};
 pub use main::main;
+pub use probes::probe_failure;
 pub use protocol::HostSetup;

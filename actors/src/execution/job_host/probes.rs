@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use flotilla_messages::Exit;
+use flotilla_messages::{Exit, Output};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::protocol::HostSetup;
@@ -55,11 +55,18 @@ fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), Stri
     let Ended { output, .. } = worker
         .run(&launcher, launch, limits, [&mut |_| {}, &mut |_| {}], &never)
         .map_err(|error| failed(error.to_string()))?;
+    // As typed in a shell. `failed` replaces the paths by those that the client knows.
+    let typed = argv.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+    probe_failure(&typed, &output).map_or(Ok(()), |why| Err(failed(why)))
+}
+
+/// Returns why the output of a probe shows that its engine does not work, if it does.
+pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
     let words = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let words = words.iter().find(|words| !words.is_empty());
     let loads = !words.is_some_and(|words| words.contains(UNDEFINED));
     if matches!(output.exit, Exit::Code(code) if !MISSING.contains(&code)) && !output.timed_out && loads {
-        return Ok(());
+        return None;
     }
     let words = words.map(|words| format!(": {words}")).unwrap_or_default();
     let hint = match output.exit {
@@ -68,9 +75,7 @@ fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), Stri
         Exit::Signal(SIGSYS) => " (SIGSYS: confined tests cannot be 32-bit programs)",
         _ => "",
     };
-    // As typed in a shell. `failed` replaces the paths by those that the client knows.
-    let typed = argv.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
-    Err(failed(format!("{typed} ended with {}{hint}{words}", output.exit)))
+    Some(format!("{command} ended with {}{hint}{words}", output.exit))
 }
 
 #[cfg(test)]

@@ -130,6 +130,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     drop(paused);
     control.stop(true);
     control.await_idle(KILL_TIMEOUT);
+    control.end_residents();
 }
 
 /// The pipe to the owner, for all threads.

@@ -76,6 +76,11 @@ impl Orphans {
         Ok(this)
     }
 
+    /// Spares orphans without the run's marker: launchers may leave processes that must go on, such as ssh's ControlMaster.
+    pub fn spare_unmarked(&mut self) {
+        self.all_ours = false;
+    }
+
     /// Excludes a child that does not belong to the run.
     pub fn spare(&mut self, child: Pid) {
         self.spared.push(child);

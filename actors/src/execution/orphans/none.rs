@@ -18,6 +18,9 @@ impl Orphans {
     /// Does nothing: no child is ever seen.
     pub fn spare(&mut self, _: Pid) {}
 
+    /// Does nothing: no orphan is ever seen.
+    pub fn spare_unmarked(&mut self) {}
+
     /// Returns nothing: no orphan is ever seen.
     pub fn left_by(&self, _: LeaseId) -> Vec<flotilla_messages::LeftBehind> {
         Vec::new()

@@ -1,25 +1,21 @@
 //! Runs one lease, from its case to its ending.
 
-use std::io;
-use std::path::Path;
 use std::time::Duration;
 
-use flotilla_messages::judge::{self, Judging};
-use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::untrusted::LONG;
-use flotilla_messages::{
-    Judgement, Memory, Outcome, Output, SetupCommand, TestCase, shell_words, untrusted_lines,
-};
+use flotilla_messages::judge::Judging;
+use flotilla_messages::{Judgement, Memory, Outcome, Output, SetupCommand, TestCase, Warmth};
 
 use super::client_paths::{Rewriter, is_machines_fault, is_shortage};
+use super::conclusion::{Conclusion, expected, setup_failed, setup_failure};
 use super::control::{Control, Setup};
 use super::leased_test::LeasedTest;
-use super::origins::name_origins;
 use super::permits::Permits;
+use super::residents::can_fork;
 use super::scratch_dir::ScratchDir;
 use super::serial_lock::SerialLock;
 use super::surroundings::Surroundings;
 use super::tree_file::TreeFiles;
+use super::warming::{self, warm_run};
 use crate::execution::executor::{Failed, Judged, LeaseId, LeaseResult};
 use crate::execution::process::{
     Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Wiring, Worker,
@@ -31,8 +27,6 @@ const SETUP_GRACE: Duration = Duration::from_secs(2);
 const SETUP_OUTPUT: usize = 64 << 10;
 /// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
 const WHOLE_OUTPUT: usize = 16 << 20;
-/// Maximum number of lines of each stream that are shown if it fails.
-const SETUP_LINES: usize = 20;
 
 /// The state of the thread that runs the test.
 pub(super) struct WorkerState<'a> {
@@ -71,7 +65,38 @@ pub(super) fn attempt(
         let Some(lock) = SerialLock::take(stop_signal) else { return LeaseResult::Withdrawn };
         *state.serial_lock = Some(lock);
     }
-    run_case(state, control, (lease, isolated), case, stop_signal, started)
+    let Some(warm) = warm_run(&case, control) else {
+        return run_case(state, control, (lease, isolated), case, stop_signal, started);
+    };
+    started(&case);
+    let passed = warming::pass((state.worker, state.scratch_dir), control, (lease, &case, warm), stop_signal);
+    match passed {
+        Some((output, judgement)) if !warm.checked => {
+            let (root, client) = (setup.launcher.root(), setup.client.as_ref());
+            let conclusion = Conclusion {
+                case: &case,
+                expected: None,
+                root,
+                compiled: None,
+                client,
+                cap: setup.output_cap,
+            };
+            let run = conclusion.of(output, judgement);
+            LeaseResult::Judged(Box::new(Judged::new(case, run)))
+        }
+        _ if stop_signal.is_raised() => LeaseResult::Withdrawn,
+        _ => {
+            let mut result = run_case(state, control, (lease, isolated), case, stop_signal, &mut |_| {});
+            if let LeaseResult::Judged(judged) = &mut result
+                && passed.is_some()
+                && judged.run.judgement.outcome != Outcome::Pass
+            {
+                judged.run.output.warmth = Some(Warmth::Refuted);
+                control.engines.end();
+            }
+            result
+        }
+    }
 }
 
 fn run_case(
@@ -131,14 +156,15 @@ fn run_case(
     let launch = Launch { argv: &argv, env, unset: &case.unset_env, marker: &marker, orphans, wiring };
     let limits = limits(&case, setup);
     started(&case);
-    let ran = run(worker, setup, &case, expected.as_deref(), (launch, limits), stop_signal);
+    let place = (scratch_dir.slot(), control);
+    let ran = run(worker, place, &case, expected.as_deref(), (launch, limits), stop_signal);
     let ran = ran.and_then(|ran| surroundings.checked(ran));
     match (ran, unreadable) {
         (Ok(None), _) => LeaseResult::Withdrawn,
         (Ok(Some((_, judgement))), Some(reason)) if judgement.outcome != Outcome::Skip => {
             LeaseResult::Failed(Box::new(Failed::of(case, rewritten(reason))))
         }
-        (Ok(Some((mut output, judgement))), _) => {
+        (Ok(Some((output, judgement))), _) => {
             let run_trial = |trial: &TestCase| {
                 let compiled =
                     trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
@@ -146,19 +172,17 @@ fn run_case(
                 let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
                 let launch = Launch { argv: &argv, ..launch };
                 let limits = Limits { timeout: trial.timeout, cap: SETUP_OUTPUT, ..limits };
-                let ran = run(worker, setup, trial, None, (launch, limits), stop_signal);
+                let ran = run(worker, place, trial, None, (launch, limits), stop_signal);
                 Ok(ran.map_err(|error| rewritten(error.to_string()))?.map(|(output, _)| output))
             };
             if !setup.trials.confirm(&case, run_trial) {
                 return LeaseResult::Withdrawn;
             }
-            judge::remove_reports(&case.judge, &mut output);
-            if let (Some(recipe), Some(compiled)) = (&case.recipe, &compiled) {
-                name_origins(&mut output, recipe, compiled, files, setup.client.as_ref());
-            }
-            let difference = difference(&case, &output, &judgement, expected.as_deref());
-            [&mut output.stdout, &mut output.stderr].into_iter().for_each(|it| it.cut_to(setup.output_cap));
-            let run = JudgedRun { output, judgement, difference };
+            let (expected, compiled, client) =
+                (expected.as_deref(), compiled.as_deref(), setup.client.as_ref());
+            let conclusion =
+                Conclusion { case: &case, expected, root, compiled, client, cap: setup.output_cap };
+            let run = conclusion.of(output, judgement);
             LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
         (Err(error), _) if setup.client.is_some() && is_machines_fault(&error) => {
@@ -203,36 +227,45 @@ fn prepare(
         Ok(Ended { stopped: true, .. }) => return None,
         Ok(Ended { output, .. }) if output.exit.success() && !output.timed_out => return Some(Ok(())),
         Ok(Ended { suspended: Some(why), .. }) => why,
-        Ok(Ended { output, .. }) => {
-            let how = match output.timed_out {
-                true => format!("it did not end within {} s", command.timeout.as_secs_f64()),
-                false => format!("it ended with {}", output.exit),
-            };
-            let texts = [&output.stdout, &output.stderr].map(|stream| last_lines(&stream.text()));
-            texts.into_iter().filter(|text| !text.is_empty()).fold(how, |all, text| format!("{all}\n{text}"))
-        }
+        Ok(Ended { output, .. }) => return Some(Err(setup_failure(command, &output))),
         Err(error) => error.to_string(),
     };
-    let words = shell_words::words(command.relative_argv());
-    Some(Err(format!("the setup command `{}` failed: {failure}", String::from_utf8_lossy(&words))))
-}
-
-/// Returns the end of a text: what a program prints last usually explains its failure.
-fn last_lines(text: &str) -> String {
-    let lines: Vec<&str> = text.trim_end().lines().collect();
-    untrusted_lines(lines[lines.len().saturating_sub(SETUP_LINES)..].join("\n"), LONG / 2)
+    Some(Err(setup_failed(command, &failure)))
 }
 
 /// Runs a test until it is judged, with one time limit for all runs: tests of predictable builds run several times.
 /// Returns the last output, with the time and memory of all runs; `None` if the test was stopped.
 fn run(
     worker: &mut Worker,
-    setup: &Setup,
+    (slot, Control { setup, servers, .. }): (usize, &Control),
     case: &TestCase,
     expected: Option<&[u8]>,
     (launch, limits): (Launch<'_>, Limits),
     stop_signal: &StopSignal,
 ) -> Result<Option<(Output, Judgement)>, ProcessError> {
+    if can_fork(case, launch.argv, &setup.builtin) {
+        let forked = servers.with_server((slot, &setup.launcher, launch), &setup.builtin, |server, args| {
+            let once = &mut |limits, long: [LongReader<'_>; 2]| {
+                worker.run_forked(server, args, limits, long, stop_signal).ok_or(())
+            };
+            until_judged(setup, case, expected, limits, once).ok()
+        });
+        if forked.is_some() || stop_signal.is_raised() {
+            return Ok(forked.flatten());
+        }
+    }
+    until_judged(setup, case, expected, limits, &mut |limits, long| {
+        worker.run(&setup.launcher, launch, limits, long, stop_signal)
+    })
+}
+
+fn until_judged<E>(
+    setup: &Setup,
+    case: &TestCase,
+    expected: Option<&[u8]>,
+    limits: Limits,
+    once: &mut impl FnMut(Limits, [LongReader<'_>; 2]) -> Result<Ended, E>,
+) -> Result<Option<(Output, Judgement)>, E> {
     let mut judging = Judging::new(&case.judge, expected);
     let mut spent = Duration::ZERO;
     let (mut memory, mut started) = (Memory::default(), None);
@@ -242,8 +275,7 @@ fn run(
         let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
         let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));
         let long: [LongReader<'_>; 2] = [&mut read_out, &mut read_err];
-        let Ended { mut output, stopped, suspended } =
-            worker.run(&setup.launcher, launch, limits, long, stop_signal)?;
+        let Ended { mut output, stopped, suspended } = once(limits, long)?;
         if stopped {
             return Ok(None);
         }
@@ -261,40 +293,6 @@ fn run(
         let suspended = suspended.map(|why| Judgement { outcome: Outcome::Fail, why: Some(why) });
         if let Some(judgement) = suspended.or_else(|| judging.judge(&output)) {
             return Ok(Some((output, judgement)));
-        }
-    }
-}
-
-/// Returns how an output differs from the expected one, if that explains an unexpected outcome.
-fn difference(
-    case: &TestCase,
-    output: &Output,
-    judgement: &Judgement,
-    expected: Option<&[u8]>,
-) -> Option<String> {
-    // V8 also shows a difference for a test that should fail and passed. Reporting a mismatch would be wrong there.
-    if case.expectation.allows(judgement.outcome) || judgement.outcome == Outcome::Pass {
-        return None;
-    }
-    // A process that a signal has ended did not print everything.
-    if case.judge.crashed(output) {
-        return None;
-    }
-    let file = case.expected_file.as_ref()?.relative();
-    judge::difference(&case.judge, output, expected, &file)
-}
-
-/// Reads the expected file before the test starts: a test that cannot be judged need not run, unless it may skip itself.
-/// With `may_lack_it`, a missing file counts as an empty one.
-fn expected(case: &TestCase, files: TreeFiles<'_>, may_lack_it: bool) -> Result<Option<Vec<u8>>, String> {
-    let Some(file) = &case.expected_file else { return Ok(None) };
-    let path = file.resolve(files.root);
-    match files.read(path.as_ref()) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => Ok(Some(Vec::new())),
-        Err(error) => {
-            let hint = if error.kind() == io::ErrorKind::NotFound { "; --update writes it" } else { "" };
-            Err(format!("cannot read the expected output {}: {error}{hint}", Path::new(&path).display()))
         }
     }
 }

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::path::Path;
 
+use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{Captured, Output};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
@@ -18,8 +20,16 @@ pub struct ClientPaths {
 }
 
 impl ClientPaths {
+    /// Returns the client's names for a tree at `root` and for the directory `tmp`. Directories that are in the tree here
+    /// but elsewhere on the client's machine come first, because they are below it.
+    pub fn of(root: &Path, tmp: &Path, client_root: &str, elsewhere: &[Elsewhere]) -> Self {
+        let pair = |path: &Path, name: &str| (path.as_os_str().as_encoded_bytes().to_vec(), name.into());
+        let elsewhere = elsewhere.iter().map(|elsewhere| pair(&root.join(&elsewhere.place), &elsewhere.path));
+        Self { rewrite: elsewhere.chain([pair(root, client_root), pair(tmp, "$TMPDIR")]).collect() }
+    }
+
     /// Replaces local paths in a text about a test with the client's.
-    pub(crate) fn rewrite_text(&self, text: String) -> String {
+    pub fn rewrite_text(&self, text: String) -> String {
         match self.replaced(text.as_bytes(), text.len()) {
             (Cow::Borrowed(_), _) => text,
             (Cow::Owned(rewritten), _) => String::from_utf8_lossy(&rewritten).into_owned(),
@@ -27,7 +37,7 @@ impl ClientPaths {
     }
 
     /// Replaces local paths in the output with the client's.
-    pub(super) fn rewrite(&self, output: &mut Output) {
+    pub fn rewrite(&self, output: &mut Output) {
         for stream in [&mut output.stdout, &mut output.stderr] {
             self.rewrite_stream(stream);
         }

@@ -13,6 +13,7 @@ use flotilla_messages::CaseId;
 use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
 use super::permits::Permits;
+use super::residents::Residents;
 use super::setups::Setups;
 use super::trials::Trials;
 use crate::execution::executor::{LeaseId, LeaseResult};
@@ -61,6 +62,10 @@ pub struct Control {
     pub(super) setup: Setup,
     /// The setup commands of the run's tests.
     pub(super) setups: Setups,
+    /// The fork servers of the built-in shell.
+    pub(super) servers: Residents,
+    /// The warm engines.
+    pub(super) engines: Residents,
     /// One stop signal per thread.
     stop_signals: Vec<StopSignal>,
     state: Mutex<ControlState>,
@@ -93,6 +98,8 @@ impl Control {
         Ok(Self {
             setup,
             setups: Setups::default(),
+            servers: Residents::default(),
+            engines: Residents::default(),
             stop_signals,
             state: Mutex::default(),
             idle: Condvar::new(),
@@ -215,10 +222,17 @@ impl Control {
         state.running.is_empty()
     }
 
-    /// Ends processes that outlived their tests. Must be called when no test is running. Returns whether nothing is
+    /// Ends resident processes, and those that outlived their tests. Must be called when no test is running. Returns whether nothing is
     /// left.
     pub fn end_orphans(&self) -> bool {
+        self.end_residents();
         self.setup.orphans.as_ref().is_none_or(Orphans::end_all)
+    }
+
+    /// Ends the fork servers and warm engines that run no test.
+    pub fn end_residents(&self) {
+        self.servers.end();
+        self.engines.end();
     }
 
     fn state(&self) -> MutexGuard<'_, ControlState> {

@@ -3,9 +3,12 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `residents` | the fork servers and warm engines of the job slots |
+//! | `warming` | tries a test in a warm engine |
 //! | `attempt` | one lease from its case to its ending; no actor |
 //! | `scratch_dir` | the directories of files that are put together for tests |
 //! | `origins` | names the tree's own files in the output of tests whose files were put together |
+//! | `conclusion` | what comes before and after the process, wherever that runs |
 //! | `control` | the state that the pool's threads share with the code that stops them |
 //! | `debugging` | runs one test in a debugger |
 //! | `client_paths` | replaces this machine's paths in the output of a client's tests |
@@ -22,12 +25,14 @@
 
 mod attempt;
 mod client_paths;
+mod conclusion;
 mod control;
 mod debugging;
 mod leased_test;
 mod local;
 mod origins;
 mod permits;
+mod residents;
 mod runner;
 mod scratch_dir;
 mod serial_lock;
@@ -36,8 +41,10 @@ mod surroundings;
 mod threads;
 mod tree_file;
 mod trials;
+mod warming;
 
 pub use client_paths::ClientPaths;
+pub use conclusion::{Conclusion, expected_output, read_tree_file, setup_failure};
 pub use control::{Control, Review, Setup};
 pub use debugging::{DebuggingError, debug};
 pub use leased_test::{LeasedTest, QueuedTest};
@@ -46,5 +53,6 @@ pub(crate) use permits::Permit;
 pub use permits::Permits;
 pub(crate) use runner::panic_text;
 pub use runner::{EventSink, ProcessRunner};
+pub use scratch_dir::NAME as COMPILED_NAME;
 pub use threads::PoolThreads;
-pub use trials::Trials;
+pub use trials::{Trials, trial_failure};

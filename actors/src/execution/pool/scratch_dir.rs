@@ -12,7 +12,7 @@ use super::tree_file::TreeFiles;
 use crate::execution::scratch;
 
 /// The name of the file. The test's imports are next to it under their original names, which never begin like this.
-const NAME: &str = ".flotilla-compiled.js";
+pub const NAME: &str = ".flotilla-compiled.js";
 
 /// Why a file cannot be put together. The message reads well after "cannot put the test together: ".
 #[derive(Debug, thiserror::Error)]

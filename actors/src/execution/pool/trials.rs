@@ -51,7 +51,7 @@ impl Trials {
         let failure = match run(&trial.beside(case)) {
             // The next test tries again.
             Ok(None) => return false,
-            Ok(Some(output)) => failure(trial, &output),
+            Ok(Some(output)) => trial_failure(trial, &output),
             Err(reason) => Some(reason),
         };
         if let Some(failure) = &failure {
@@ -68,7 +68,7 @@ impl fmt::Debug for Trials {
 }
 
 /// Why a trial has failed, if it has: preferably in the program's own words.
-fn failure(trial: &Trial, output: &Output) -> Option<String> {
+pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
     let texts = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let is_marker = |line: &str| Some(line) == trial.marker.as_deref();
     let said = texts.iter().find(|text| !text.is_empty() && !is_marker(text));
@@ -104,6 +104,8 @@ mod tests {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         }
     }
 

@@ -121,6 +121,11 @@ impl<'a> Stream<'a> {
         matches!(self.source, OutputSource::File(_))
     }
 
+    /// Returns all that was read, unless it is more than the cap.
+    pub(super) fn whole(&self) -> Option<&[u8]> {
+        (self.kept.total <= self.kept.cap as u64).then_some(&self.kept.bytes)
+    }
+
     /// Reads once. Must be called only when poll reports the pipe as readable. Most processes print nothing, so that
     /// their pipes are never made non-blocking.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> PipeRead {

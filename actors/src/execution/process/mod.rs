@@ -11,6 +11,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `worker` | the loop: poll, capture, deadline, stop |
+//! | `waiting` | waits for a process, its output, and the order to stop |
+//! | `resident` | a process that serves a job slot for many tests |
+//! | `forks` | the fork server of the built-in shell: both ends of its protocol |
+//! | `warm` | one test in a warm engine |
 //! | `launch` | the command: program look-up, environment, errors |
 //! | `streams` | pipes, files or a terminal for its standard streams |
 //! | `spawn` | the cheaper start of a process in a job host |
@@ -26,26 +30,32 @@
 mod capture;
 mod clock;
 mod end_watch;
+mod forks;
 mod launch;
 #[cfg(target_os = "linux")]
 mod linux;
 mod live_output;
 mod memory;
 mod portable;
+mod resident;
 mod spawn;
 mod stop_signal;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod waiting;
+mod warm;
 mod worker;
 
 pub use capture::LongReader;
 pub use clock::PausedProcess;
+pub use forks::{FORK_SERVER, ForkServer};
 pub use launch::{Launch, Launcher, ProcessError, Wiring, keep_descriptors};
 #[cfg(target_os = "linux")]
 pub use linux::{is_ignored, keep_child_status};
 pub use live_output::{LiveOutput, OutputViewer, PrintedTo};
 #[cfg(not(target_os = "linux"))]
 pub use portable::is_ignored;
+pub use resident::Resident;
 pub use stop_signal::{StopSignal, StopStage};
 pub use worker::{Ended, Limits, Worker};

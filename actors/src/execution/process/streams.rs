@@ -1,6 +1,6 @@
 //! Connects the standard streams of a process, and starts it.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -16,11 +16,52 @@ use rustix::termios::{LocalModes, OptionalActions, OutputModes, tcgetattr, tcset
 
 use super::capture::OutputSource;
 use super::launch::Wiring;
+use super::resident::Resident;
 use super::spawn;
+
+/// How a process comes to be.
+pub(super) enum Starter<'a, 'b> {
+    Spawn(&'a mut Spawner<'b>),
+    /// It has the pipes of its server.
+    Fork {
+        server: &'a Resident,
+        args: &'a [OsString],
+    },
+}
+
+impl<'a> Starter<'a, '_> {
+    /// Returns our side of standard output and standard error.
+    pub(super) fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
+        match self {
+            Self::Spawn(spawner) => spawner.connect(null),
+            Self::Fork { server, .. } => server.sources(),
+        }
+    }
+
+    pub(super) fn spawn(&mut self, null: &File) -> io::Result<Pid> {
+        match self {
+            Self::Spawn(spawner) => spawner.spawn(null),
+            Self::Fork { server, args } => server.fork(args),
+        }
+    }
+
+    pub(super) fn close_write_ends(&mut self) {
+        if let Self::Spawn(spawner) = self {
+            spawner.close_write_ends();
+        }
+    }
+
+    pub(super) fn server(&self) -> Option<&'a Resident> {
+        match self {
+            Self::Spawn(_) => None,
+            Self::Fork { server, .. } => Some(server),
+        }
+    }
+}
 
 /// A command, with our copies of the ends that it writes to. While these are open its pipes never end, so a silent
 /// process that ends soon causes only one wake-up, by its exit.
-pub(super) struct Starter<'a> {
+pub(super) struct Spawner<'a> {
     command: Command,
     wiring: Wiring<'a>,
     /// The command's first word, if it is started by [`spawn::in_place`].
@@ -29,13 +70,13 @@ pub(super) struct Starter<'a> {
     write_ends: Option<[OwnedFd; 2]>,
 }
 
-impl<'a> Starter<'a> {
+impl<'a> Spawner<'a> {
     pub(super) fn new(command: Command, wiring: Wiring<'a>, in_place: Option<&'a OsStr>) -> Self {
         Self { command, wiring, in_place, write_ends: None }
     }
 
     /// Creates what standard output and standard error go to, and returns our side of it.
-    pub(super) fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
+    fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
         let [(out, out_end), (err, err_end)] = match self.wiring {
             Wiring::Pipes => [pipe()?, pipe()?],
             Wiring::Files(path) => [nameless_file(path)?, nameless_file(path)?],
@@ -53,7 +94,7 @@ impl<'a> Starter<'a> {
         Ok([out, err])
     }
 
-    pub(super) fn spawn(&mut self, null: &File) -> io::Result<Pid> {
+    fn spawn(&mut self, null: &File) -> io::Result<Pid> {
         match self.in_place.zip(self.write_ends.as_ref()) {
             Some((name, [out, err])) => {
                 spawn::in_place(&self.command, name, [null.as_fd(), out.as_fd(), err.as_fd()])
@@ -62,7 +103,7 @@ impl<'a> Starter<'a> {
         }
     }
 
-    pub(super) fn close_write_ends(&mut self) {
+    fn close_write_ends(&mut self) {
         self.write_ends = None;
         self.command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     }

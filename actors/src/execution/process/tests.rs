@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::portable::WaitThread;
-use super::worker::patiently;
+use super::waiting::patiently;
 use super::{Ended, Launch, Launcher, Limits, ProcessError, StopSignal, StopStage, Wiring, Worker};
 use crate::execution::executor::LeaseId;
 

@@ -1,28 +1,29 @@
 //! The loop that supervises one process.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io;
-use std::os::fd::BorrowedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{Captured, Exit, Memory, Output};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 
-use super::capture::{LongReader, OutputSource, PipeRead, Stream};
+use super::capture::{LongReader, OutputSource, Stream};
 use super::clock::{self, ProcessClock, Suspension};
 use super::end_watch::EndWatch;
+use super::forks::ForkEnd;
 use super::launch::{Launch, Launcher, ProcessError, Wiring};
 use super::live_output::PrintedTo;
 use super::memory::Meter;
 use super::portable::WaitThread;
+use super::resident::Resident;
 use super::spawn;
 use super::stop_signal::{StopSignal, StopStage};
-use super::streams::Starter;
+use super::streams::{Spawner, Starter};
+use super::waiting::{READ_FILES, drain, patiently, read_ready, read_until, wait};
 use crate::execution::executor::LeaseId;
 use crate::execution::orphans::Orphans;
 
@@ -30,12 +31,6 @@ use crate::execution::orphans::Orphans;
 const GRACE: Duration = Duration::from_secs(1);
 /// The time after SIGKILL until a process is left alone: it sleeps in the kernel, or belongs to another user.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long the pipes are read after the leader's end. Only a grandchild that keeps writing makes it take this long.
-const DRAIN: Duration = Duration::from_millis(200);
-/// The maximum time between two readings of output that goes to files.
-const READ_FILES: Duration = Duration::from_millis(100);
-/// How long a spawn is retried while the system is short of processes, memory or descriptors.
-const SHORTAGE: Duration = Duration::from_secs(10);
 /// The default capacity of a pipe in bytes: one read empties it.
 const BUFFER: usize = 64 << 10;
 /// The number of SIGKILL.
@@ -82,7 +77,7 @@ pub struct Worker {
     /// Whether to measure the memory use of processes.
     measures: bool,
     null: File,
-    buffer: Box<[u8]>,
+    pub(super) buffer: Box<[u8]>,
     /// Processes that were killed and did not end within `PATIENCE`.
     lingering: Vec<Pid>,
 }
@@ -128,7 +123,8 @@ impl Worker {
         self.lingering.retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
         let command = launcher.command(launch)?;
         let program = Path::new(command.get_program()).to_owned();
-        let mut command = Starter::new(command, launch.wiring, launcher.name_in_place(launch));
+        let mut spawner = Spawner::new(command, launch.wiring, launcher.name_in_place(launch));
+        let mut command = Starter::Spawn(&mut spawner);
         let unusable = |source| ProcessError::Follow { program: program.clone(), source };
         let mut watch = match self.watch.take() {
             Some(watch) => watch,
@@ -160,9 +156,28 @@ impl Worker {
         }
     }
 
+    /// Runs the built-in shell with these arguments in a fork of `server`, as [`run`](Self::run) would in a new process.
+    /// Returns `None` if the server has failed; it must not be used again then.
+    pub fn run_forked(
+        &mut self,
+        server: &mut Resident,
+        args: &[OsString],
+        limits: Limits,
+        long: [LongReader<'_>; 2],
+        stop_signal: &StopSignal,
+    ) -> Option<Ended> {
+        server.tests += 1;
+        let mut starter = Starter::Fork { server, args };
+        match self.supervise(&mut starter, &mut ForkEnd(server), limits, long, stop_signal, None) {
+            Ok(Supervised::Ended(ended, None)) => Some(ended),
+            Ok(Supervised::Stopped) => Some(never_started()),
+            Ok(Supervised::Ended(_, Some(_))) | Err(_) => None,
+        }
+    }
+
     fn supervise(
         &mut self,
-        command: &mut Starter<'_>,
+        command: &mut Starter<'_, '_>,
         watch: &mut dyn EndWatch,
         limits: Limits,
         [long_out, long_err]: [LongReader<'_>; 2],
@@ -173,7 +188,7 @@ impl Worker {
             return Ok(Supervised::Stopped);
         };
         let clock = &stop_signal.clock;
-        let mut leader = Leader { child: Some(child), clock };
+        let mut leader = Leader { child: Some(child), clock, server: command.server() };
         watch.arm(child).map_err(RunFault::Follow)?;
 
         let mut meter = Meter::new(child, begun, self.measures);
@@ -228,7 +243,7 @@ impl Worker {
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
         let duration = clock.now().saturating_duration_since(begun);
-        if let (true, true, Phase::Terminating { until }) = (ended, timed_out, phase) {
+        if let (true, true, Phase::Terminating { until }, None) = (ended, timed_out, phase, leader.server) {
             // The grace period is for the whole group, not the leader alone: a wrapper may end before the engine below
             // it has printed everything. With our copies of the write ends closed, the pipes end with the last process
             // of the group.
@@ -248,23 +263,17 @@ impl Worker {
             Exit::Signal(SIGKILL)
         };
         let [stdout, stderr] = streams.map(Stream::finish);
-        let output = Output {
-            exit,
-            timed_out,
-            stdout,
-            stderr,
-            duration,
-            memory: meter.seen(),
-            left_behind,
-            started: Some(started),
-        };
+        let (memory, started) = (meter.seen(), Some(started));
+        let rest = never_started().output;
+        let output =
+            Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, ..rest };
         Ok(Supervised::Ended(Ended { output, stopped, suspended: suspension.reason() }, leader.take()))
     }
 
     /// Starts the process with its streams connected; `None` if the run was stopped before that was possible.
     fn start(
         &self,
-        command: &mut Starter<'_>,
+        command: &mut Starter<'_, '_>,
         stop_signal: &StopSignal,
     ) -> Result<Option<Spawned>, RunFault> {
         let pipes = patiently(stop_signal, || command.connect(&self.null));
@@ -360,6 +369,8 @@ impl Phase {
 struct Leader<'a> {
     child: Option<Pid>,
     clock: &'a ProcessClock,
+    /// Its parent, if that is a fork server.
+    server: Option<&'a Resident>,
 }
 
 impl Leader<'_> {
@@ -384,7 +395,8 @@ impl Leader<'_> {
     }
 
     fn reap(&mut self) -> io::Result<ExitStatus> {
-        self.take().map_or_else(|| Err(io::Error::other("the process was reaped already")), spawn::reap)
+        let child = self.take().ok_or_else(|| io::Error::other("the process was reaped already"))?;
+        self.server.map_or_else(|| spawn::reap(child), Resident::status_of_fork)
     }
 }
 
@@ -408,127 +420,10 @@ fn never_started() -> Ended {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     Ended { output, stopped: true, suspended: None }
-}
-
-/// Retries `attempt` while the system is short of something that ending processes give back (a test may have used it
-/// all), or while a process still has the program open for writing. Returns `None` if the switch was turned meanwhile.
-pub(super) fn patiently<T>(
-    stop_signal: &StopSignal,
-    mut attempt: impl FnMut() -> io::Result<T>,
-) -> io::Result<Option<T>> {
-    let begun = Instant::now();
-    let mut pause = Duration::from_millis(1);
-    loop {
-        let error = match attempt() {
-            Ok(done) => return Ok(Some(done)),
-            Err(error) => error,
-        };
-        let passing = matches!(
-            Errno::from_io_error(&error),
-            Some(Errno::AGAIN | Errno::NOMEM | Errno::MFILE | Errno::NFILE | Errno::TXTBSY | Errno::INTR)
-        );
-        if !passing || begun.elapsed() >= SHORTAGE {
-            return Err(error);
-        }
-        let mut stop_signal = [PollFd::from_borrowed_fd(stop_signal.descriptor(), PollFlags::IN)];
-        if poll(&mut stop_signal, Some(&timespec(pause))).is_ok_and(|ready| ready > 0) {
-            return Ok(None);
-        }
-        pause = (pause * 2).min(Duration::from_millis(200));
-    }
-}
-
-/// What poll found.
-struct Ready {
-    ended: bool,
-    stop_signal: bool,
-    streams: [bool; 2],
-}
-
-/// Waits until there is something to do, at most for `timeout`. If a signal interrupts that, polls without waiting.
-fn wait(
-    end: BorrowedFd<'_>,
-    stop_signal: &StopSignal,
-    streams: &[Stream<'_>; 2],
-    timeout: Option<Duration>,
-) -> Result<Ready, Errno> {
-    let awaited = |descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN);
-    // In place of a stream that has ended, the end of the process is polled twice.
-    let [out, err] = [&streams[0], &streams[1]].map(Stream::pipe);
-    let mut list = [
-        awaited(end),
-        awaited(stop_signal.descriptor()),
-        awaited(out.unwrap_or(end)),
-        awaited(err.unwrap_or(end)),
-    ];
-    let mut timeout = timeout.map(timespec);
-    while let Err(errno) = poll(&mut list, timeout.as_ref()) {
-        if errno != Errno::INTR {
-            return Err(errno);
-        }
-        timeout = Some(Timespec::default());
-    }
-    let [ended, stop_signal, out_ready, err_ready] = list.map(|item| !item.revents().is_empty());
-    Ok(Ready { ended, stop_signal, streams: [out_ready && out.is_some(), err_ready && err.is_some()] })
-}
-
-/// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile. Returns at once if
-/// the process must be killed.
-fn read_until(
-    until: Instant,
-    stop_signal: &StopSignal,
-    streams: &mut [Stream<'_>; 2],
-    buffer: &mut [u8],
-    goes_on: &dyn Fn() -> bool,
-) -> bool {
-    let mut stopped = false;
-    while streams.iter().any(|stream| stream.pipe().is_some()) || goes_on() {
-        let rest = until.saturating_duration_since(stop_signal.clock.now()).min(READ_FILES);
-        // In place of a stream that has ended, the switch is polled twice.
-        let Ok(ready) = wait(stop_signal.descriptor(), stop_signal, streams, Some(rest)) else { break };
-        if ready.stop_signal {
-            let stage = stop_signal.stage();
-            stopped |= stage > StopStage::Run;
-            if stage == StopStage::Kill {
-                break;
-            }
-        }
-        read_ready(streams, ready.streams, buffer);
-        if rest.is_zero() {
-            break;
-        }
-    }
-    stopped
-}
-
-/// Reads once from each pipe that is ready, and what files have gained.
-fn read_ready(streams: &mut [Stream<'_>; 2], ready: [bool; 2], buffer: &mut [u8]) {
-    for (stream, ready) in streams.iter_mut().zip(ready) {
-        if ready {
-            stream.read(buffer);
-        }
-        stream.read_file(buffer);
-    }
-}
-
-/// Reads what is in the pipes, without waiting for more.
-fn drain(end: BorrowedFd<'_>, stop_signal: &StopSignal, streams: &mut [Stream<'_>; 2], buffer: &mut [u8]) {
-    let until = Instant::now() + DRAIN;
-    let Ok(ready) = wait(end, stop_signal, streams, Some(Duration::ZERO)) else { return };
-    for (stream, readable) in streams.iter_mut().zip(ready.streams) {
-        stream.read_file(buffer);
-        let mut more = readable;
-        while more {
-            more = stream.read(buffer) == PipeRead::Some && Instant::now() < until;
-        }
-    }
-}
-
-fn timespec(duration: Duration) -> Timespec {
-    // A duration too long for the type counts as infinite.
-    Timespec::try_from(duration).unwrap_or(Timespec { tv_sec: i64::MAX, tv_nsec: 0 })
 }
 
 fn exit_of(status: ExitStatus) -> Exit {

@@ -1,5 +1,6 @@
 //! The listener, which accepts connections and starts a link for each.
 
+use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -10,7 +11,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinHandle;
 
 use super::actor::{Link, LinkId, LinkNews, Settings};
-use super::connect::{ByteStream, accepted, prepared};
+use super::connect::{ByteStream, Securing, accepted, prepared};
 use super::core::Allowance;
 use super::end::End;
 use super::frame::WireMessage;
@@ -78,6 +79,34 @@ impl Listening {
 impl Drop for Listening {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+/// A TCP port whose connections become secured streams instead of links. Unfinished handshakes have the same quotas.
+pub struct SecureListener {
+    listener: Listener,
+    gate: Rc<Gate>,
+    tls: Tls,
+    arrivals: Cell<u64>,
+}
+
+impl SecureListener {
+    pub(crate) fn bind(address: SocketAddr, tls: Tls) -> io::Result<Self> {
+        let (listener, gate) = (Listener::bind(address.into())?, Gate::new(Quotas::default()));
+        Ok(Self { listener, gate, tls, arrivals: Cell::new(0) })
+    }
+
+    pub(crate) fn address(&self) -> io::Result<SocketAddr> {
+        Ok(self.listener.endpoint()?.address())
+    }
+
+    /// Waits for a connection. Returns where it comes from, and its handshake, which has no time limit.
+    pub(crate) async fn next(&self) -> io::Result<(Endpoint, Securing)> {
+        tokio::task::yield_now().await;
+        let (from, socket) = self.listener.next().await?;
+        self.arrivals.set(self.arrivals.get() + 1);
+        let slot = self.gate.enter(Arrival { from: from.address().ip(), number: self.arrivals.get() }, false);
+        Ok((from, accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(slot))))
     }
 }
 

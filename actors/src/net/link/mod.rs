@@ -23,6 +23,7 @@
 //! | `pump` | reads and writes the stream, and closes it so that the last frames arrive |
 //! | `outgoing` | the queue of bytes to be sent |
 //! | `connect` | turns an address or a socket into a secured stream |
+//! | `plain` | links to workers, over streams that are private already |
 //! | `tls` | [`Tls`]: both ends of TLS for one identity and one [`Admission`] |
 //! | `gate` | quotas, and a record of refused connections |
 //! | `half_open` | which unfinished connection gives way to a new one |
@@ -43,6 +44,7 @@ mod half_open;
 mod listen;
 mod open;
 mod outgoing;
+mod plain;
 mod pump;
 mod records;
 #[cfg(test)]
@@ -54,11 +56,15 @@ pub use actor::{
     AllowMessages, ChangeOwner, Close, Established, IsOverdue, Link, LinkEvent, LinkId, LinkNews,
     SendMessage, SendMessageError, Settings, WaitForCapacity,
 };
+pub use connect::ByteStream;
+pub(crate) use connect::{broke, dialled};
 pub use core::{Allowance, Core, Effect, Input, Timing};
 pub use end::{End, KEY_NOT_TRUSTED, KEY_REPLACED, SHUTTING_DOWN, Stage, words_of_peer};
 pub use frame::WireMessage;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
-pub use listen::{Listening, listen};
+pub use listen::{Listening, SecureListener, listen};
 pub use open::Open;
+pub(crate) use plain::{Duplex, WORKER, begin, find_line, greet};
 pub use records::LinkRecords;
 pub use tls::{Admission, Tls, TlsError};
+pub(crate) use unix::PrivateSocket;

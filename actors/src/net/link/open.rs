@@ -21,7 +21,7 @@ pub struct Guard(Rc<OpenCount>);
 
 impl Open {
     /// Counts one more connection.
-    pub(super) fn enter(&self) -> Guard {
+    pub(crate) fn enter(&self) -> Guard {
         self.0.count.set(self.0.count.get() + 1);
         Guard(Rc::clone(&self.0))
     }

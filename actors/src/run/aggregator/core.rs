@@ -212,6 +212,8 @@ mod tests {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         };
         LeaseResult::Judged(Box::new(Judged::of(case, output, Judgement { outcome, why: None })))
     }

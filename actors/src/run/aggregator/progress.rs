@@ -173,6 +173,8 @@ impl Progress {
         }
         let counts = &mut self.stats.counts;
         counts.leaked += u64::from(report.leftovers().is_some());
+        counts.cached += u64::from(report.is_cached());
+        counts.warm += u64::from(report.has_warmth(flotilla_messages::Warmth::Warm));
         if report.as_expected {
             counts.expected += 1;
             if report.flaky() {

@@ -193,7 +193,7 @@ impl KnownPeers {
         });
         // A peer keeps its first name in a run.
         let is_new = |(key, target): &(&Fingerprint, &Target)| {
-            before.usable.get(key).is_none_or(|known| known.address != target.address)
+            before.usable.get(key).is_none_or(|known| known.reach != target.reach)
         };
         let new = self.usable.iter().filter(is_new);
         lost.chain(new.map(|(_, target)| PeerChange::Usable(target.clone()))).collect()
@@ -339,7 +339,11 @@ mod tests {
         };
         let usable = |name: &str, address: &str| {
             let (name, address) = (name.to_owned(), address.parse().unwrap());
-            [PeerChange::Usable(Target { name, address, key: Some(Fingerprint([1; 32])) })]
+            [PeerChange::Usable(Target {
+                name,
+                reach: crate::run::proxy::Reach::Port(address),
+                key: Some(Fingerprint([1; 32])),
+            })]
         };
         let mut known = KnownPeers::new(&at("10.0.0.1:9992", Some("left the network")));
         let here = at("10.0.0.1:9992", None);

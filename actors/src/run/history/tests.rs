@@ -101,6 +101,8 @@ fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
             memory: flotilla_messages::Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         }),
         place: flotilla_messages::Place::Local,
         attempt: 1,

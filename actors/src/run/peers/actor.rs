@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, WrapFuture,
@@ -18,6 +18,7 @@ use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint, PeerNews, PeerPart};
 
 use super::core::{Core, Effect, Input};
+use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::content::inputs::{StatCache, Tree, scan};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::kit::reactor_now;
@@ -26,11 +27,12 @@ use crate::net::link::{self, Open};
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
 use crate::run::changes::{InputWatch, SentChanges};
 use crate::run::daemon_client::PeerChange;
+use crate::run::launch::Launchers;
 use crate::run::options::{PeersOptions, RunOptions};
 use crate::run::proxy::{
     CaseMaker, Distrust, JobTerms, PeerLimits, PeerProxy, ProxyEvent, StopProxy, Target,
 };
-use crate::run::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler};
+use crate::run::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 use crate::trust::TrustedKeys;
 
 /// Maximum time to tell peers that the run is over.
@@ -56,6 +58,8 @@ pub(in crate::run) struct Peers {
     idle_local_executor: Option<ExecutorId>,
     /// Whether the inputs are looked for already, or known.
     scanned: bool,
+    /// When that began, until a peer has joined.
+    joining_since: Option<Instant>,
     /// The terms of the job for all peers, once the inputs are known.
     job: Option<Rc<JobTerms>>,
     rescans: Rescans,
@@ -67,6 +71,7 @@ pub(in crate::run) struct Peers {
     /// The number of the last executor; 0 is this machine.
     last_executor: u32,
     open: Open,
+    launchers: Rc<Launchers>,
     over: bool,
     /// Emptied after each input; kept for its allocation.
     effects: Vec<Effect>,
@@ -114,6 +119,7 @@ impl Peers {
         idle_local_executor: Option<ExecutorId>,
     ) -> Self {
         let packet = WorkPacket {
+            offers_all: true,
             // Each link fills in the recipient, the exporter and the time; the root and the number of tests are set
             // later.
             recipient: Fingerprint([0; 32]),
@@ -132,6 +138,7 @@ impl Peers {
         Self {
             limits: PeerLimits { output_cap: options.output_cap, timeout: peers.timeout },
             core: Core::new(idle_local_executor.is_some(), peers.infra_wait),
+            launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
             options: peers,
             packet,
             max_heavy: options.max_heavy,
@@ -142,6 +149,7 @@ impl Peers {
             aggregator,
             idle_local_executor,
             scanned: false,
+            joining_since: None,
             job: None,
             rescans: Rescans::default(),
             proxies: BTreeMap::new(),
@@ -153,11 +161,34 @@ impl Peers {
         }
     }
 
-    /// Called when the run has lasted long enough to make peers worthwhile.
+    /// Begins as soon as that is expected to pay off. `join` is the expected time to join, once it has been read.
+    fn estimate(&self, started: Instant, join: Option<Duration>, context: &mut Context<Self>) {
+        run_later(context, ESTIMATE_EVERY, move |this, context| {
+            let join = join.unwrap_or_else(|| this.join_time().expected());
+            context.spawn(this.scheduler.send(TimeLeft).into_actor(this).map(move |left, this, context| {
+                match left.ok().flatten().filter(|_| !this.over) {
+                    Some(left) if is_worthwhile(reactor_now() - started, left, join) => this.begin(context),
+                    Some(_) => this.estimate(started, Some(join), context),
+                    None => {}
+                }
+            }));
+        });
+    }
+
+    fn join_time(&self) -> JoinTime {
+        JoinTime::new(self.options.cache.with_file_name("joins"), &self.options.inputs.root)
+    }
+
+    /// Called when peers have become worthwhile.
     fn begin(&mut self, context: &mut Context<Self>) {
         if let Some(daemon) = self.options.daemon.as_ref().filter(|_| !self.over) {
             daemon.watch(context.address().recipient());
         }
+        // Pilots wait in their queue while the inputs are read.
+        let (launchers, aggregator) = (Rc::clone(&self.launchers), self.aggregator.clone());
+        actix_rt::spawn(async move {
+            launchers.run_pilots(&|text| aggregator.do_send(AggregatorMsg::notice(text))).await;
+        });
         if !self.options.peers.is_empty() {
             self.scan_once(context);
         }
@@ -165,6 +196,7 @@ impl Peers {
 
     fn scan_once(&mut self, context: &mut Context<Self>) {
         if !self.over && !std::mem::replace(&mut self.scanned, true) {
+            self.joining_since = Some(reactor_now());
             self.all_idle("the inputs for peers were still being read");
             self.scan(context);
         }
@@ -246,6 +278,8 @@ impl Peers {
                 level: log::Level::Debug,
                 ..link::Settings::new(hello)
             }),
+            launchers: Rc::clone(&self.launchers),
+            gateway: self.options.gateway.clone(),
             cases: maker,
             joins: self.scheduler.clone().recipient(),
             news: self.scheduler.clone().recipient(),
@@ -343,14 +377,21 @@ impl Actor for Peers {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        if self.options.after.is_zero() {
-            self.begin(context);
-        } else {
-            let seconds = self.options.after.as_secs();
-            self.all_idle(&format!(
-                "the run was too short: peers are asked after {seconds} s (--network-min-seconds)"
-            ));
-            context.run_later(self.options.after, Self::begin);
+        match self.options.after {
+            Some(Duration::ZERO) => self.begin(context),
+            Some(after) => {
+                let seconds = after.as_secs();
+                self.all_idle(&format!(
+                    "the run was too short: peers are asked after {seconds} s (--network-min-seconds)"
+                ));
+                context.run_later(after, Self::begin);
+            }
+            None => {
+                self.all_idle(
+                    "the run was too short to gain from it (--network-min-seconds 0 asks peers at once)",
+                );
+                self.estimate(reactor_now(), None, context);
+            }
         }
     }
 }
@@ -415,6 +456,11 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEvent::Joined { key, sent, after, .. } => {
                 self.handle(Input::Joined { peer, sent, after }, context);
                 self.rate(executor, key);
+                // A worker's time says nothing about daemons: it may have waited in a queue.
+                if let Some(since) = self.joining_since.take().filter(|_| key.is_some()) {
+                    let (history, took) = (self.join_time(), reactor_now() - since);
+                    actix_rt::task::spawn_blocking(move || history.record(took));
+                }
             }
             ProxyEvent::Over { key, reason, joined, again, .. } => {
                 self.proxies.remove(&peer);
@@ -456,7 +502,7 @@ impl Handler<PeerChange> for Peers {
                 let known = self.options.peers.iter_mut().find(|known| known.key == target.key);
                 match known {
                     // It keeps its first name.
-                    Some(known) => known.address = target.address,
+                    Some(known) => known.reach = target.reach,
                     None if self.options.others_join => self.options.peers.push(target),
                     None => return,
                 }
@@ -477,6 +523,7 @@ impl Handler<StopPeers> for Peers {
         let proxies: Vec<_> = std::mem::take(&mut self.proxies).into_values().collect();
         let (open, daemon, scheduler) =
             (self.open.clone(), self.options.daemon.take(), self.scheduler.clone());
+        let launchers = Rc::clone(&self.launchers);
         Box::pin(async move {
             if let (Some(daemon), Ok(rates)) = (daemon, scheduler.send(Rates).await) {
                 for (executor, permille) in rates {
@@ -490,6 +537,7 @@ impl Handler<StopPeers> for Peers {
                 let _ = proxy.send(StopProxy).await;
             }
             let _ = tokio::time::timeout(LAST_WORDS, open.drained()).await;
+            launchers.close().await;
         })
     }
 }

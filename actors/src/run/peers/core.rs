@@ -388,8 +388,8 @@ impl Core {
             return self.dial_reserve(0, effects);
         };
         // Reports and summaries keep the peer's first name.
-        peer.moved = peer.target.address != target.address;
-        peer.target.address = target.address;
+        peer.moved = peer.target.reach != target.reach;
+        peer.target.reach = target.reach;
         if matches!(peer.state, PeerState::Pausing | PeerState::GivenUp) {
             peer.dials = 0;
             self.dial(number, effects);
@@ -506,13 +506,16 @@ impl Core {
         };
         let used = if peer.known { "is no longer used" } else { "is not used" };
         let line = format!("{name} {used}: {reason}");
+        // The pilots of one job fail alike.
+        let is_told =
+            peer.target.reach.is_awaited() && self.reasons.iter().any(|told| told.ends_with(&reason));
         effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
         // The scheduler has reported the loss of a peer that had joined. A notice is also due if no tests run on this
         // machine: the other peers may run them all.
-        if !joined {
+        if !joined && !is_told {
             effects.push(Effect::Notice(line.clone()));
         }
-        self.reasons.push(line);
+        self.reasons.extend((!is_told).then_some(line));
     }
 
     fn distrusted(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {

@@ -7,14 +7,14 @@ use flotilla_messages::{Fingerprint, PeerPart};
 use proptest::prelude::*;
 
 use super::core::*;
-use crate::run::proxy::Target;
+use crate::run::proxy::{Reach, Target};
 use crate::run::scheduler::Candidates;
 
 const KEY: Fingerprint = Fingerprint([7; 32]);
 const WAIT: Duration = Duration::from_secs(100);
 
 fn target(name: &str, address: u8, key: Option<Fingerprint>) -> Target {
-    Target { name: name.into(), address: ([10, 0, 0, address], 9992).into(), key }
+    Target { name: name.into(), reach: Reach::Port(([10, 0, 0, address], 9992).into()), key }
 }
 
 struct World {

@@ -11,6 +11,7 @@ mod core;
 #[cfg(test)]
 mod core_tests;
 mod nobody;
+mod worth;
 
 pub(super) use actor::{Peers, StopPeers};
 pub use core::{Core, Effect, Input};

@@ -1,6 +1,7 @@
 //! The actor of a proxy, around its core.
 
 mod large_blobs;
+mod opening;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,31 +10,34 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient, WrapFuture,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
+    SpawnHandle, WrapFuture,
 };
 use flotilla_messages::ChangedInputs;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::Place;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
+use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_messages::port::work::WorkMessage;
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};
 use super::core::{Core, Effect, Input, PeerLimits};
-use super::exchange::{Exchange, Grant, Holder, LARGE};
+use super::event::ProxyEvent;
+use super::exchange::{Exchange, Grant, Holder};
+use super::gateway::Gateway;
 use super::stall::TICK;
-use super::target::Target;
+use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
 use super::wire_case::{relocate, relocate_programs};
 use crate::content::inputs::{Packs, SendError, Tree};
 use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
-use crate::net::link::{
-    self, Admission, Close, Link, LinkEvent, LinkNews, SendMessage, Tls, TlsError, WaitForCapacity,
-};
+use crate::net::link::{self, Close, Link, LinkEvent, LinkNews, SendMessage, WaitForCapacity};
 use crate::run::changes::SentChanges;
+use crate::run::launch::Launchers;
 use crate::run::scheduler::Join;
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
@@ -63,6 +67,10 @@ pub struct JobTerms {
     pub limits: PeerLimits,
     /// The settings of the links.
     pub link: Rc<link::Settings>,
+    /// Starts the peers that are workers.
+    pub launchers: Rc<Launchers>,
+    /// The run's gateway, if it has one.
+    pub gateway: Option<Arc<dyn Gateway>>,
     /// The actor that makes cases.
     pub cases: Addr<CaseMaker>,
     /// The recipient of the proxies' [`Join`] messages.
@@ -81,96 +89,6 @@ pub struct JobTerms {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Granted(Grant);
-
-/// An event of a proxy: its peer waits, receives inputs, has joined, or is over.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub enum ProxyEvent {
-    /// Inputs are on their way to the peer. Sent at most once a second. If it was sent at all, the last one comes when
-    /// the peer has joined or is over, with `sent` equal to `total`.
-    Sending {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// Bytes of files handed to the link.
-        sent: u64,
-        /// Bytes of files that the peer has requested.
-        total: u64,
-    },
-    /// The peer has joined the run.
-    Joined {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// The key that the peer showed.
-        key: Option<Fingerprint>,
-        /// Bytes of packs that were sent to the peer.
-        sent: u64,
-        /// Time since the beginning of the dial.
-        after: Duration,
-    },
-    /// The peer does not confine tests fully.
-    Caveat {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// What that means for tests.
-        caveat: &'static str,
-    },
-    /// The peer has refused the run, or has run a test of it.
-    Service {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// The key that the peer showed.
-        key: Fingerprint,
-        /// The peer's own words, if it has refused.
-        refusal: Option<String>,
-    },
-    /// There is something to tell the user.
-    Notice {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// Reads well after the peer's name.
-        text: String,
-    },
-    /// The peer has sent its first result since it joined.
-    Worked {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-    },
-    /// The run had no test for the peer. `Over` follows.
-    Unneeded {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-    },
-    /// The peer's job host has died. `Over` follows.
-    JobDied {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-    },
-    /// The peer lacks a file that has changed since the scan. `Over` follows.
-    Outdated {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-    },
-    /// The peer works for other clients first.
-    Waits {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// Number of clients ahead of this run.
-        ahead: u16,
-    },
-    /// The proxy has ended: the peer did not join the run, or has left it.
-    Over {
-        /// The executor number of the proxy.
-        executor: ExecutorId,
-        /// The key that the peer showed, if a link was up.
-        key: Option<Fingerprint>,
-        /// Why the proxy ended; `None` if the scheduler stopped it.
-        reason: Option<String>,
-        /// Whether the peer had joined.
-        joined: bool,
-        /// Whether the peer may return: its link was cut, or it is restarting.
-        again: bool,
-    },
-}
 
 /// A key is no longer trusted: end the proxy if its peer has this key.
 #[derive(Clone, Debug, Message)]
@@ -194,7 +112,11 @@ pub struct PeerProxy {
     job: Rc<JobTerms>,
     core: Core,
     link: Option<Addr<Link<WorkMessage>>>,
-    /// The peer's key, and the exporter value of the connection.
+    /// In place of a link, for a gateway.
+    orders: Option<mpsc::UnboundedSender<WorkMessage>>,
+    /// The task that starts a worker.
+    launch: Option<SpawnHandle>,
+    /// The key of the peer's daemon, and the exporter value of the connection.
     peer: Option<(Fingerprint, [u8; 32])>,
     /// The number of job slots in its Hello.
     slots: usize,
@@ -206,16 +128,19 @@ pub struct PeerProxy {
 }
 
 impl PeerProxy {
-    /// Creates a proxy for this peer. It dials when it is started.
+    /// Creates a proxy for this peer. It dials or starts the peer when it is started.
     pub fn new(executor: ExecutorId, target: Target, job: Rc<JobTerms>) -> Self {
         let blobs = job.tree.files.len() + job.tree.directories.len();
-        let core = Core::new(blobs, job.keep_output, target.address.port(), job.limits);
+        let port = target.reach.address().map_or(0, |address| address.port());
+        let core = Core::new(blobs, job.keep_output, port, job.limits);
         Self {
             executor,
             target,
             job,
             core,
             link: None,
+            orders: None,
+            launch: None,
             peer: None,
             slots: 0,
             transfer: Transfer::default(),
@@ -223,19 +148,6 @@ impl PeerProxy {
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
         }
-    }
-
-    fn dial(&mut self, context: &mut Context<Self>) -> Result<(), TlsError> {
-        let keys = match self.target.key {
-            Some(key) => TrustedKeys::from_iter([key]),
-            None => self.job.trusted.clone(),
-        };
-        let tls = Tls::new(self.job.identity.signing_key(), Admission::TrustedKeys(keys))?;
-        let owner = context.address().recipient();
-        let settings = Rc::clone(&self.job.link);
-        let number = u64::from(self.executor.0);
-        self.link = Some(Link::dial(number, self.target.address, self.target.key, &tls, settings, owner));
-        Ok(())
     }
 
     /// Lets the core count time until the proxy is over.
@@ -259,14 +171,22 @@ impl PeerProxy {
         }
     }
 
-    fn send_packet(&mut self, context: &mut Context<Self>) {
-        let Some((recipient, exporter)) = self.peer else { return };
+    fn packet(&self, (recipient, exporter): (Fingerprint, [u8; 32])) -> WorkPacket {
         let issued = crate::kit::unix_seconds();
         let mut packet = WorkPacket { recipient, exporter, issued, ..self.job.packet.clone() };
         if let Engine::Native(native) = &packet.engine {
             relocate_programs(packet.trials.iter_mut().map(|trial| &mut trial.program), &native.elsewhere);
         }
-        match packet.sign(self.job.identity.signing_key()) {
+        packet
+    }
+
+    fn send_packet(&mut self, context: &mut Context<Self>) {
+        let anybody = Identity::anonymous();
+        let (identity, peer) = match self.peer {
+            Some(peer) => (&*self.job.identity, peer),
+            None => (&anybody, (anybody.fingerprint(), [0; 32])),
+        };
+        match self.packet(peer).sign(identity.signing_key()) {
             Ok(bytes) => self.send(WorkMessage::Packet(bytes.into())),
             // Handled after the current effects.
             Err(error) => context.notify(Troubled(error.to_string())),
@@ -277,6 +197,8 @@ impl PeerProxy {
     fn send(&self, message: WorkMessage) {
         if let Some(link) = &self.link {
             link.do_send(SendMessage(message));
+        } else if let Some(orders) = &self.orders {
+            let _ = orders.send(message);
         }
     }
 
@@ -375,10 +297,15 @@ impl CoreActor for PeerProxy {
             Effect::SendPacket => self.send_packet(context),
             Effect::SendBlobs(digests) => {
                 self.transfer(transfer::Input::Asked, context);
-                let large = |digest: &Digest| self.job.tree.size(digest) >= LARGE;
+                // Workers cannot reach one another.
+                let large = |digest: &Digest| self.peer.is_some() && self.job.tree.size(digest) >= LARGE_BLOB;
                 let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
                 self.send_own(small, context);
                 self.exchange_large(&large, context);
+            }
+            Effect::SendAll => {
+                self.transfer(transfer::Input::Asked, context);
+                self.job.tree.all_small().into_iter().for_each(|batch| self.send_own(batch, context));
             }
             Effect::Make(leases) => {
                 let sent = self.job.changed.clone();
@@ -441,6 +368,10 @@ impl CoreActor for PeerProxy {
                 if let Some(link) = &self.link {
                     link.do_send(Close { reason: bye });
                 }
+                self.orders = None;
+                if let Some(launch) = self.launch.take() {
+                    context.cancel_future(launch);
+                }
                 self.transfer(transfer::Input::Stop, context);
                 self.job.askers.borrow_mut().remove(&self.executor);
                 // A peer whose tests are over still has the blobs.
@@ -458,9 +389,7 @@ impl Actor for PeerProxy {
 
     fn started(&mut self, context: &mut Self::Context) {
         Self::tick_later(context);
-        if let Err(error) = self.dial(context) {
-            context.notify(Troubled(error.to_string()));
-        }
+        self.open(context);
     }
 }
 
@@ -470,7 +399,8 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
     fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) {
         let input = match news.what {
             LinkEvent::Up(up) => {
-                self.peer = Some((up.peer, up.exporter));
+                self.peer = matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
+                self.name_node(&up.hello.name);
                 self.slots = up.hello.jobs as usize;
                 if let Some(caveat) = up.hello.confinement.and_then(flotilla_messages::Extent::caveat) {
                     self.job.owner.do_send(ProxyEvent::Caveat { executor: self.executor, caveat });

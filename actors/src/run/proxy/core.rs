@@ -60,6 +60,13 @@ pub enum Input {
     Suspected(bool),
     /// The link has ended, or was never made.
     Ended(End),
+    /// A worker cannot be started, or the service behind a gateway cannot be used.
+    Unreachable {
+        /// Why not.
+        reason: String,
+        /// Whether it is worth trying again.
+        again: bool,
+    },
     /// The peer is no longer trusted here, for this reason.
     Distrusted(String),
     /// A problem on this machine: for example, a file that was to be sent has changed.
@@ -92,6 +99,8 @@ pub enum Effect {
     SendPacket,
     /// Send these blobs.
     SendBlobs(Vec<Digest>),
+    /// Answer [`WorkMessage::WantAll`].
+    SendAll,
     /// Make the cases of these leases.
     Make(Vec<Lease>),
     /// Send this to the peer.
@@ -161,6 +170,8 @@ pub struct Core {
     leases: BTreeMap<LeaseId, Out>,
     /// Number of blobs that the peer may still request.
     blobs_left: usize,
+    /// Whether it has requested any.
+    has_asked: bool,
     stray: usize,
     output_cap: usize,
     stall: StallWatch,
@@ -187,6 +198,7 @@ impl Core {
             port,
             leases: BTreeMap::new(),
             blobs_left,
+            has_asked: false,
             stray: 0,
             output_cap: limits.output_cap,
             stall: StallWatch::new(limits.timeout),
@@ -215,6 +227,7 @@ impl Core {
                 let death = matches!(end, End::Cut(_)).then_some(Death::Daemon);
                 self.end(death, format!("{end}{hint}"), may_come_back(&end), effects);
             }
+            Input::Unreachable { reason, again } => self.end(None, reason, again, effects),
             Input::Trouble(reason) => self.give_up(reason, effects),
             Input::Distrusted(reason) => {
                 effects.push(Effect::Send(WorkMessage::Done));
@@ -298,7 +311,12 @@ impl Core {
                     effects.push(Effect::Notice("is draining: it starts no more tests for now".into()));
                 }
             }
+            (WorkMessage::WantAll, ProxyState::Preparing) if !self.has_asked => {
+                self.has_asked = true;
+                effects.push(Effect::SendAll);
+            }
             (WorkMessage::Want(digests), ProxyState::Preparing) => {
+                self.has_asked = true;
                 match self.blobs_left.checked_sub(digests.len()) {
                     Some(left) => {
                         self.blobs_left = left;
@@ -547,7 +565,7 @@ fn kind(message: &WorkMessage) -> &'static str {
     match message {
         WorkMessage::Queue { .. } => "Queue",
         WorkMessage::Packet(_) => "Packet",
-        WorkMessage::Want(_) => "Want",
+        WorkMessage::Want(_) | WorkMessage::WantAll => "Want",
         WorkMessage::Pack(_) => "Pack",
         WorkMessage::Ready { .. } => "Ready",
         WorkMessage::Assign(_) => "Assign",

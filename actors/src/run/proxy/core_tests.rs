@@ -179,6 +179,8 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judged =
         RemoteEnding::Judged(flotilla_messages::port::work::JudgedRun { output, judgement, difference });

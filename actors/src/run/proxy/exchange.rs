@@ -15,8 +15,6 @@ use flotilla_messages::inputs::Digest;
 
 use crate::execution::executor::ExecutorId;
 
-/// Minimum size of a blob that peers fetch from each other, in bytes: a connection of its own costs some round trips.
-pub const LARGE: u64 = 1 << 20;
 /// Maximum number of peers that one peer serves at a time.
 const MOST_AT_ONE: usize = 3;
 

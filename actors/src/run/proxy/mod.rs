@@ -29,6 +29,9 @@
 //! |---|---|
 //! | `core` | the conversation with a peer: a state machine without a clock, a socket or an actor |
 //! | `actor` | [`PeerProxy`], the actor around the core |
+//! | `check` | [`check_port`]: whether a peer answers, for `runner peers` |
+//! | `event` | [`ProxyEvent`]: what a proxy reports |
+//! | `gateway` | [`Gateway`]: a peer within this process, in front of a service such as Remote Execution |
 //! | `exchange` | [`Exchange`]: where each peer gets a large blob from |
 //! | `cases` | [`CaseMaker`]: makes the cases of leases, away from the arbiter |
 //! | `peer_names` | [`PeerNames`]: what a run calls its peers |
@@ -40,10 +43,13 @@
 
 mod actor;
 mod cases;
+mod check;
 mod core;
 #[cfg(test)]
 mod core_tests;
+mod event;
 mod exchange;
+mod gateway;
 mod peer_names;
 mod share;
 mod stall;
@@ -51,10 +57,13 @@ mod target;
 mod transfer;
 mod wire_case;
 
-pub use actor::{Distrust, JobTerms, PeerProxy, ProxyEvent, StopProxy};
+pub use actor::{Distrust, JobTerms, PeerProxy, StopProxy};
 pub use cases::CaseMaker;
 pub(super) use cases::{MadeCases, Make};
+pub use check::check_port;
 pub use core::{Core, Effect, Input, Made, PeerLimits};
+pub use event::ProxyEvent;
 pub use exchange::Exchange;
+pub use gateway::{Gateway, GatewayEvent, GatewayJob};
 pub use peer_names::{PeerNames, shown_address};
-pub use target::Target;
+pub use target::{Reach, Target};

@@ -69,17 +69,17 @@ pub(super) fn size(case: &TestCase) -> usize {
     let process = case.process.as_deref();
     let supplied = process.iter().flat_map(|process| &process.supplied).map(|(name, _)| name.len());
     let input = process.and_then(|process| process.input());
-    let args = case.args.iter().chain(&case.expected_file).chain(input).map(arg).chain(supplied);
+    let args = case.all_args().chain(&case.expected_file).chain(input).map(arg).chain(supplied);
     let part = |part: &Part| match part {
         Part::Text(text) | Part::File(text) | Part::QuotedFile(text) | Part::QuotedPath(text) => text.len(),
     };
-    let recipe = case.recipe.as_deref();
-    let recipe = recipe
-        .into_iter()
+    let recipe = case
+        .all_recipes()
         .flat_map(|recipe| recipe.all_parts().map(part).chain(recipe.beside.iter().map(String::len)));
     FIXED
         + program(&case.program)
         + setup
         + process.map_or(0, |_| FIXED)
+        + case.warm.as_ref().map_or(0, |_| FIXED)
         + args.chain(texts).chain(patterns).chain(recipe).chain(env).map(|text| text + AROUND).sum::<usize>()
 }

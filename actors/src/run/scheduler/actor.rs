@@ -65,6 +65,11 @@ pub struct HowMany;
 #[rtype(result = "Option<usize>")]
 pub struct PeersWanted;
 
+/// Requests [`Core::time_left`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<Duration>")]
+pub struct TimeLeft;
+
 /// Stops the run early.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
@@ -310,6 +315,14 @@ impl Handler<PeersWanted> for Scheduler {
 
     fn handle(&mut self, _: PeersWanted, _: &mut Self::Context) -> Self::Result {
         self.core.peers_wanted(Instant::now())
+    }
+}
+
+impl Handler<TimeLeft> for Scheduler {
+    type Result = Option<Duration>;
+
+    fn handle(&mut self, _: TimeLeft, _: &mut Self::Context) -> Self::Result {
+        self.core.time_left(Instant::now())
     }
 }
 

@@ -63,6 +63,8 @@ impl Peer {
                     memory: flotilla_messages::Memory::default(),
                     left_behind: Vec::new(),
                     started: None,
+                    cached: false,
+                    warmth: None,
                 };
                 let judgement = flotilla_messages::Judgement { outcome: Outcome::Fail, why: None };
                 LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)))

@@ -264,6 +264,8 @@ impl World {
                     memory: Memory::default(),
                     left_behind: Vec::new(),
                     started: None,
+                    cached: false,
+                    warmth: None,
                 };
                 let judgement = Judgement { outcome: Outcome::Pass, why: None };
                 LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)))

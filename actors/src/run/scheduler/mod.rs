@@ -65,7 +65,7 @@ mod table;
 mod unrun_verdicts;
 
 pub use absences::Candidates;
-pub use actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop};
+pub use actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
 pub use core::Core;
 pub use effect::{CaseRead, Effect, Input, ReadCase};
 pub use lister::Listing;

@@ -440,6 +440,8 @@ fn ending(test: CaseId, how: How) -> LeaseResult {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
     LeaseResult::Judged(Box::new(Judged::of(fake::case(test, &["true"]), output, judgement)))

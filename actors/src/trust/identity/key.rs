@@ -26,10 +26,16 @@ pub struct Identity {
 
 impl Identity {
     /// Generates a new key from the system's randomness.
-    pub(super) fn generate() -> Result<Self, HomeError> {
+    pub(crate) fn generate() -> Result<Self, HomeError> {
         let mut secret = Zeroizing::new([0; 32]);
         getrandom::fill(secret.as_mut_slice()).map_err(HomeError::Random)?;
         Ok(Self { key: SigningKey::from_bytes(&secret) })
+    }
+
+    /// Returns the identity of both ends of a link to a worker. Its key is public and proves nothing: the stream is
+    /// private, and the process at its other end is trusted.
+    pub fn anonymous() -> Self {
+        Self { key: SigningKey::from_bytes(b"flotilla: this key is no secret.") }
     }
 
     /// Reads a private key file, which other users must not be able to read.
@@ -51,7 +57,7 @@ impl Identity {
 
     /// Returns the key in PKCS#8 PEM form without the public key (RFC 5958, version 1), which every openssl reads and
     /// writes.
-    pub(super) fn to_pem(&self) -> Zeroizing<String> {
+    pub(crate) fn to_pem(&self) -> Zeroizing<String> {
         let bytes = KeypairBytes { secret_key: self.key.to_bytes(), public_key: None };
         // This encodes 48 bytes of fixed form and cannot fail. An empty file would be rejected when it is read.
         bytes.to_pkcs8_pem(LineEnding::LF).unwrap_or_default()

@@ -96,6 +96,7 @@ impl PreparedTest for V8Test {
             retries: None,
             serial: false,
             marked_flaky: None,
+            warm: None,
             process: None,
             setup: None,
             variant_flags: flags.variant,

@@ -16,6 +16,8 @@ pub enum Input {
     Said(WorkMessage),
     /// The blobs that the survey found missing; empty: all are present.
     Surveyed(Vec<Digest>),
+    /// The survey has found an empty store.
+    LacksAll,
     /// A pack is stored.
     Stored {
         /// Number of wanted blobs still to come.

@@ -40,6 +40,8 @@ impl Peers {
                         identity: Arc::clone(&first.identity),
                         trusted: first.trusted.clone(),
                         link: Rc::clone(&first.link),
+                        gateway: first.gateway.clone(),
+                        launchers: Rc::clone(&first.launchers),
                         cases: first.cases.clone(),
                         joins: first.joins.clone(),
                         news: first.news.clone(),

@@ -27,15 +27,17 @@ impl Core {
 
     /// Dials peers until `wanted` are about to join. One that is busy or drains is not.
     pub(super) fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
-        let coming = self.in_state(PeerState::Dialled).filter(|peer| !self.answering.contains(peer)).count();
+        let is_awaited = |peer: &usize| self.peers.get(*peer).is_some_and(|it| it.target.reach.is_awaited());
+        let is_coming = |peer: &usize| !self.answering.contains(peer) && !is_awaited(peer);
+        let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
         let fewest = match self.here {
             // A dial to a machine that is off takes seconds to fail, so two others follow it.
             0 => FEWEST + self.in_state(PeerState::GivenUp).count(),
             here => FEWEST.saturating_sub(here),
         };
         let more = wanted.max(fewest).saturating_sub(coming).min(MOST_AT_ONCE);
-        let next: Vec<usize> = self.in_state(PeerState::Reserve).take(more).collect();
-        next.into_iter().for_each(|peer| self.dial(peer, effects));
+        let (awaited, others): (Vec<_>, Vec<_>) = self.in_state(PeerState::Reserve).partition(is_awaited);
+        awaited.into_iter().chain(others.into_iter().take(more)).for_each(|peer| self.dial(peer, effects));
     }
 
     fn in_state(&self, state: PeerState) -> impl Iterator<Item = usize> {

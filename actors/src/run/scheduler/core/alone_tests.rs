@@ -95,6 +95,8 @@ impl World {
             memory: Default::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         };
         let judged = Judged::of(fake::case(lease.test, &["true"]), output, Judgement { outcome, why: None });
         let ending = LeaseResult::Judged(Box::new(judged));

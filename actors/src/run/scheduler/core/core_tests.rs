@@ -202,6 +202,8 @@ fn ended(executor: ExecutorId, lease: u64, outcome: Outcome) -> Input {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
     let case = fake::case(CaseId(0), &["true"]);

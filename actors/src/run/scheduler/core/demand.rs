@@ -1,6 +1,6 @@
 //! How many more peers the remaining tests are worth.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Core;
 use crate::run::scheduler::constraint::Constraint;
@@ -40,6 +40,32 @@ impl Core {
 
         let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS);
         Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
+    }
+
+    /// Returns how long the executors would take for the tests that have not started. `None` if the run is ending.
+    pub fn time_left(&self, now: Instant) -> Option<Duration> {
+        // Running tests say little about those whose length is known: the longest start first.
+        let typical = self.typical.seconds().max(self.median_running_time(now));
+        let waiting = self
+            .table
+            .queues()
+            .map(|(constraint, length, tests)| (constraint, length.seconds(typical) * tests as f64));
+        let leased =
+            self.leases.live_until(self.leases.last()).filter(|(_, leased)| leased.started.is_none());
+        let leased = leased
+            .map(|(_, it)| (self.table.constraint(it.index), self.table.length(it.index).seconds(typical)));
+        let slots = self
+            .executors
+            .iter()
+            .map(|(_, one)| one)
+            .filter(|one| one.is_usable())
+            .map(Executor::slots)
+            .sum::<usize>();
+        let at_once =
+            |constraint: Constraint| if constraint.heavy || constraint.serial { 1 } else { slots.max(1) };
+        let seconds =
+            waiting.chain(leased).map(|(constraint, seconds)| seconds / at_once(constraint) as f64).sum();
+        (!self.is_ending()).then(|| Duration::try_from_secs_f64(seconds).unwrap_or_default())
     }
 
     /// Returns how many more peers of average size are needed to reach `wanted` slots.

@@ -12,6 +12,17 @@ fn with_tests(ids: std::ops::Range<u64>) -> Core {
 }
 
 #[test]
+fn the_time_left_is_that_of_the_tests_that_have_not_started() {
+    let (now, mut core) = (Instant::now(), with_tests(0..50));
+    core.typical.add(0.1);
+    peer(&mut core, PEER, 3 * 2);
+    let tenths = |core: &Core| (core.time_left(now).unwrap().as_secs_f64() * 10.0).round();
+    assert_eq!(tenths(&core), 25.0);
+    (1..=2).for_each(|lease| drop(handled(&mut core, started(PEER, lease))));
+    assert_eq!(tenths(&core), 24.0);
+}
+
+#[test]
 fn peers_are_wanted_until_each_test_has_a_slot() {
     let (now, mut core) = (Instant::now(), with_tests(0..64));
     assert_eq!(core.peers_wanted(now), Some(4), "of 16 slots");

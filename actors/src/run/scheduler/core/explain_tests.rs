@@ -117,6 +117,8 @@ fn judged(outcome: Outcome) -> LeaseResult {
         memory: Memory::default(),
         left_behind: Vec::new(),
         started: None,
+        cached: false,
+        warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
     LeaseResult::Judged(Box::new(Judged::of(fake::case(CaseId(0), &["true"]), output, judgement)))

@@ -103,6 +103,8 @@ impl World {
             memory: Memory::default(),
             left_behind: Vec::new(),
             started: None,
+            cached: false,
+            warmth: None,
         };
         let mut case = fake::case(CaseId(0), &["true"]);
         case.retries = self.retries;

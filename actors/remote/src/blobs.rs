@@ -1,0 +1,313 @@
+//! Uploads and downloads: small blobs in batches, large ones by ByteStream, both compressed where the server offers it.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use std::io::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bazel_remote_apis::build::bazel::remote::execution::v2::content_addressable_storage_client::ContentAddressableStorageClient;
+use bazel_remote_apis::build::bazel::remote::execution::v2::{
+    BatchReadBlobsRequest, BatchUpdateBlobsRequest, Digest, FindMissingBlobsRequest,
+    batch_update_blobs_request, compressor,
+};
+use bazel_remote_apis::google::bytestream::byte_stream_client::ByteStreamClient;
+use bazel_remote_apis::google::bytestream::{ReadRequest, WriteRequest};
+use flotilla_actors::content::inputs::Source;
+use flotilla_messages::inputs::Digest as OwnDigest;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+use tonic::transport::Channel;
+
+use crate::error::{REQUEST_TIMEOUT, RemoteError, check, patiently};
+use crate::hashing::{CheckedFile, outdated};
+use crate::server::{MOST_ANSWER, Server, uuid};
+
+/// The maximum number of digests in one question: 4 MiB hold 25,000 of the longest.
+const MOST_ASKED: usize = 10_000;
+/// The number of requests that are under way at a time.
+const AT_ONCE: usize = 4;
+/// The bytes that each entry of a batch needs besides its content.
+const OVERHEAD: usize = 160;
+/// The number of bytes in one message of ByteStream.
+const PIECE: usize = 1 << 20;
+/// The slowest transfer that is waited for, in bytes per second.
+const SLOWEST: u64 = 10_000;
+
+/// Where the content of a blob is.
+#[derive(Clone)]
+pub enum Content {
+    Bytes(Cow<'static, [u8]>),
+    /// A file that had this digest when it was scanned.
+    File(OwnDigest, Source),
+}
+
+/// Blobs by their hashes.
+#[derive(Clone, Default)]
+pub struct BlobSet(BTreeMap<String, (Digest, Arc<Content>)>);
+
+/// Is told the bytes of each part that was sent: on the wire, and of content.
+pub type Progress<'a> = &'a dyn Fn(u64, u64);
+
+impl BlobSet {
+    pub fn insert(&mut self, digest: Digest, content: Content) -> Digest {
+        // Every server has the empty blob.
+        if digest.size_bytes > 0 {
+            self.0.insert(digest.hash.clone(), (digest.clone(), Arc::new(content)));
+        }
+        digest
+    }
+
+    /// Adds bytes, and returns their digest.
+    pub fn add(&mut self, server: &Server, bytes: impl Into<Cow<'static, [u8]>>) -> Digest {
+        let bytes = bytes.into();
+        self.insert(server.function.of(&bytes), Content::Bytes(bytes))
+    }
+
+    /// Returns the size of all blobs in bytes.
+    pub fn size(&self) -> u64 {
+        self.0.values().map(|(digest, _)| size(digest) as u64).sum()
+    }
+}
+
+fn size(digest: &Digest) -> usize {
+    usize::try_from(digest.size_bytes).unwrap_or(usize::MAX)
+}
+
+/// The time for a request with this many bytes.
+fn time_for(bytes: usize) -> Duration {
+    REQUEST_TIMEOUT + Duration::from_secs(bytes as u64 / SLOWEST)
+}
+
+fn failed(error: impl ToString) -> RemoteError {
+    RemoteError::Failed(error.to_string())
+}
+
+/// The content of a blob, piece by piece.
+enum Pieces<'a> {
+    Bytes(&'a [u8]),
+    File(Box<CheckedFile>),
+}
+
+impl<'a> Pieces<'a> {
+    fn of(content: &'a Content) -> Result<Self, RemoteError> {
+        Ok(match content {
+            Content::Bytes(bytes) => Self::Bytes(bytes),
+            Content::File(_, Source { content: Some(bytes), .. }) => Self::Bytes(bytes),
+            Content::File(own, source) => {
+                Self::File(Box::new(CheckedFile::open(*own, source).map_err(outdated)?))
+            }
+        })
+    }
+
+    fn next(&mut self, most: usize) -> Result<Vec<u8>, RemoteError> {
+        match self {
+            Self::Bytes(bytes) => Ok(bytes.split_off(..most.min(bytes.len())).unwrap_or_default().to_vec()),
+            Self::File(file) => Ok(file.next(most).map_err(outdated)?.unwrap_or_default()),
+        }
+    }
+}
+
+impl Server {
+    fn storage(&self) -> ContentAddressableStorageClient<Channel> {
+        ContentAddressableStorageClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER)
+    }
+
+    /// Returns the name of a blob for ByteStream. `between` comes after the instance.
+    fn resource(&self, between: &str, digest: &Digest) -> String {
+        let kind = if self.compresses_streams { "compressed-blobs/zstd" } else { "blobs" };
+        let name = format!("{}/{between}{kind}/{}", self.instance, self.function.resource(digest));
+        name.trim_start_matches('/').into()
+    }
+
+    /// Sorts items into batches, each of which fits into one request, and those that fit into none.
+    fn batches<T>(
+        &self,
+        items: impl Iterator<Item = T>,
+        size: impl Fn(&T) -> usize,
+    ) -> (Vec<Vec<T>>, Vec<T>) {
+        let (mut batches, mut large, mut room) = (Vec::<Vec<T>>::new(), Vec::new(), 0);
+        for item in items {
+            let needed = size(&item).saturating_add(OVERHEAD);
+            match batches.last_mut() {
+                _ if needed > self.batch => large.push(item),
+                Some(batch) if needed <= room => {
+                    batch.push(item);
+                    room -= needed;
+                }
+                _ => {
+                    batches.push(vec![item]);
+                    room = self.batch - needed;
+                }
+            }
+        }
+        (batches, large)
+    }
+
+    /// Returns those of the blobs that the server lacks.
+    pub async fn missing(&self, blobs: &BlobSet) -> Result<BlobSet, RemoteError> {
+        let all: Vec<Digest> = blobs.0.values().map(|(digest, _)| digest.clone()).collect();
+        let ask = async |digests: &[Digest]| {
+            let request = FindMissingBlobsRequest {
+                instance_name: self.instance.clone(),
+                blob_digests: digests.to_vec(),
+                digest_function: self.function.0.into(),
+            };
+            Ok(self
+                .storage()
+                .find_missing_blobs(self.request(request))
+                .await?
+                .into_inner()
+                .missing_blob_digests)
+        };
+        let answers =
+            stream::iter(all.chunks(MOST_ASKED)).map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
+        let missing: Vec<Digest> = answers.buffer_unordered(AT_ONCE).try_concat().await?;
+        let missing: HashSet<&str> = missing.iter().map(|digest| digest.hash.as_str()).collect();
+        let lacking = blobs.0.iter().filter(|(hash, _)| missing.contains(hash.as_str()));
+        Ok(BlobSet(lacking.map(|(hash, blob)| (hash.clone(), blob.clone())).collect()))
+    }
+
+    pub async fn upload(&self, blobs: &BlobSet, progress: Progress<'_>) -> Result<(), RemoteError> {
+        let (batches, large) = self.batches(blobs.0.values(), |(digest, _)| size(digest));
+        let batches = stream::iter(&batches).map(Ok).try_for_each_concurrent(AT_ONCE, |batch| {
+            patiently(time_for(self.batch), move || self.upload_batch(batch, progress))
+        });
+        let large = stream::iter(large).map(Ok).try_for_each_concurrent(AT_ONCE, |(digest, content)| {
+            patiently(time_for(size(digest)), move || self.write(digest, content, progress))
+        });
+        tokio::try_join!(batches, large).map(drop)
+    }
+
+    async fn upload_batch(
+        &self,
+        batch: &[&(Digest, Arc<Content>)],
+        progress: Progress<'_>,
+    ) -> Result<(), RemoteError> {
+        let mut requests = Vec::new();
+        for (digest, content) in batch {
+            let data = Pieces::of(content)?.next(size(digest))?;
+            let packed = self.compresses_batches.then(|| zstd::bulk::compress(&data, 1).ok()).flatten();
+            let (data, compressor) = match packed.filter(|packed| packed.len() < data.len()) {
+                Some(packed) => (packed, compressor::Value::Zstd.into()),
+                None => (data, compressor::Value::Identity.into()),
+            };
+            requests.push(batch_update_blobs_request::Request {
+                digest: Some(digest.clone()),
+                data,
+                compressor,
+            });
+        }
+        let sent = requests.iter().map(|request| request.data.len() as u64).sum();
+        let (instance_name, digest_function) = (self.instance.clone(), self.function.0.into());
+        let request = self.request(BatchUpdateBlobsRequest { instance_name, requests, digest_function });
+        let answer = self.storage().batch_update_blobs(request).await?.into_inner();
+        answer.responses.into_iter().try_for_each(|response| check(response.status))?;
+        progress(sent, batch.iter().map(|(digest, _)| size(digest) as u64).sum());
+        Ok(())
+    }
+
+    async fn write(
+        &self,
+        digest: &Digest,
+        content: &Content,
+        progress: Progress<'_>,
+    ) -> Result<(), RemoteError> {
+        let (to_server, mut requests) = mpsc::channel(1);
+        let feed = async move {
+            let mut encoder = self
+                .compresses_streams
+                .then(|| zstd::Encoder::new(Vec::new(), 1))
+                .transpose()
+                .map_err(failed)?;
+            let resource_name = self.resource(&format!("uploads/{}/", uuid()), digest);
+            let (mut pieces, mut left, mut write_offset) = (Pieces::of(content)?, size(digest), 0);
+            while left > 0 {
+                let mut data = pieces.next(PIECE.min(left))?;
+                let unpacked = data.len();
+                left -= unpacked;
+                if let Some(encoder) = &mut encoder {
+                    encoder.write_all(&data).map_err(failed)?;
+                    if left == 0 { encoder.do_finish() } else { encoder.flush() }.map_err(failed)?;
+                    data = std::mem::take(encoder.get_mut());
+                }
+                let packed = data.len();
+                let request = WriteRequest {
+                    resource_name: resource_name.clone(),
+                    write_offset,
+                    finish_write: left == 0,
+                    data,
+                };
+                // A server that has the blob by now answers early.
+                if to_server.send(request).await.is_err() {
+                    break;
+                }
+                write_offset += packed as i64;
+                progress(packed as u64, unpacked as u64);
+            }
+            Ok::<(), RemoteError>(())
+        };
+        let requests = self.request(stream::poll_fn(move |context| requests.poll_recv(context)));
+        let mut client = ByteStreamClient::new(self.channel.clone());
+        tokio::select! {
+            Err(error) = feed => Err(error),
+            answer = client.write(requests) => answer.map(drop).map_err(RemoteError::from),
+        }
+    }
+
+    /// Returns the content of blobs, in their order. It is checked against their digests.
+    pub async fn download(&self, digests: &[Digest]) -> Result<Vec<Vec<u8>>, RemoteError> {
+        let (batches, large) =
+            self.batches(digests.iter().filter(|it| it.size_bytes > 0), |digest| size(digest));
+        let mut found = Vec::new();
+        for batch in batches {
+            found.extend(patiently(time_for(self.batch), || self.download_batch(&batch)).await?);
+        }
+        for digest in large {
+            found.push(patiently(time_for(size(digest)), || self.read(digest)).await?);
+        }
+        let found: Vec<_> =
+            found.into_iter().chain([Vec::new()]).map(|bytes| (self.function.of(&bytes), bytes)).collect();
+        let content = |digest: &Digest| {
+            let bytes = found.iter().find(|(real, _)| real == digest).map(|(_, bytes)| bytes.clone());
+            bytes.ok_or_else(|| failed("it has sent an output that does not match its digest"))
+        };
+        digests.iter().map(content).collect()
+    }
+
+    async fn download_batch(&self, batch: &[&Digest]) -> Result<Vec<Vec<u8>>, RemoteError> {
+        let request = BatchReadBlobsRequest {
+            instance_name: self.instance.clone(),
+            digests: batch.iter().copied().cloned().collect(),
+            acceptable_compressors: Vec::from_iter(
+                self.compresses_streams.then_some(compressor::Value::Zstd.into()),
+            ),
+            digest_function: self.function.0.into(),
+        };
+        let answers = self.storage().batch_read_blobs(self.request(request)).await?.into_inner().responses;
+        let contents = answers.into_iter().take(batch.len()).map(|answer| match answer.compressor() {
+            compressor::Value::Zstd => {
+                check(answer.status).and(zstd::bulk::decompress(&answer.data, self.batch).map_err(failed))
+            }
+            _ => check(answer.status).map(|()| answer.data),
+        });
+        contents.collect()
+    }
+
+    async fn read(&self, digest: &Digest) -> Result<Vec<u8>, RemoteError> {
+        let request = ReadRequest { resource_name: self.resource("", digest), read_offset: 0, read_limit: 0 };
+        let mut client = ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER);
+        let (mut pieces, mut bytes) = (client.read(self.request(request)).await?.into_inner(), Vec::new());
+        while let Some(piece) = pieces.message().await? {
+            bytes.extend(piece.data);
+            if bytes.len() > size(digest).saturating_mul(2) {
+                return Err(failed("it has sent more than a blob has"));
+            }
+        }
+        if self.compresses_streams {
+            zstd::bulk::decompress(&bytes, size(digest)).map_err(failed)
+        } else {
+            Ok(bytes)
+        }
+    }
+}

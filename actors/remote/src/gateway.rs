@@ -1,0 +1,212 @@
+//! The conversation with the run: the peer's part of the Work protocol.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flotilla_actors::run::proxy::{Gateway, GatewayEvent, GatewayJob};
+use flotilla_messages::packet::Engine;
+use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
+
+use crate::action::Actions;
+use crate::attempt::Attempts;
+use crate::error::RemoteError;
+use crate::operation::Watch;
+use crate::planning::Planner;
+use crate::server::Server;
+use crate::settings::RemoteSettings;
+
+/// After this time the user is told that the first action still waits.
+const SILENT: Duration = Duration::from_secs(10);
+
+/// A server of the Remote Execution API as a peer of a run.
+#[derive(Debug)]
+pub struct RemoteGateway(Arc<RemoteSettings>);
+
+impl RemoteGateway {
+    /// Connects to nothing yet.
+    pub fn new(settings: RemoteSettings) -> Self {
+        Self(Arc::new(settings))
+    }
+}
+
+fn runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
+}
+
+impl Gateway for RemoteGateway {
+    fn serve(self: Arc<Self>, job: GatewayJob) {
+        let events = job.events.clone();
+        let life = move || {
+            let events = job.events.clone();
+            let runtime =
+                runtime().map_err(|error| RemoteError::Refused(format!("cannot start a runtime: {error}")));
+            let result = runtime.and_then(|runtime| {
+                let result = runtime.block_on(serve(Arc::clone(&self.0), job));
+                // It may still be hashing.
+                runtime.shutdown_background();
+                result
+            });
+            if let Err(error) = result {
+                let _ = events.send(last_event(&error));
+            }
+        };
+        if let Err(error) = std::thread::Builder::new().name("remote".into()).spawn(life) {
+            let _ = events.send(GatewayEvent::Failed {
+                reason: format!("cannot start a thread: {error}"),
+                again: false,
+            });
+        }
+    }
+
+    fn check(&self) -> Result<String, String> {
+        let server = runtime().map_err(|error| error.to_string())?.block_on(Server::connect(&self.0));
+        let Server { function, compresses_streams, .. } = server.map_err(|error| error.to_string())?;
+        let compression = if compresses_streams { ", zstd" } else { "" };
+        Ok(format!("{} actions at a time; {}{compression}", self.0.jobs, function.0.as_str_name()))
+    }
+}
+
+async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), RemoteError> {
+    let GatewayJob { tree, packet, mut orders, events } = job;
+    if let Engine::Native(native) = &packet.engine
+        && native.arch != std::env::consts::ARCH
+    {
+        let (engine, own) = (&native.arch, std::env::consts::ARCH);
+        return Err(RemoteError::Refused(format!(
+            "the engine is for {engine}, but this runner's wrapper is for {own}"
+        )));
+    }
+    let prepare = async {
+        let server = Server::connect(&settings).await?;
+        let _ = events.send(GatewayEvent::Up { slots: settings.jobs.get().into() });
+        let _ = events.send(GatewayEvent::Said(WorkMessage::Queue { ahead: 0 }));
+        Actions::prepare(server, Arc::clone(&settings), tree, events.clone()).await
+    };
+    let actions = tokio::select! {
+        actions = prepare => actions?,
+        () = until_done(&mut orders) => return Ok(()),
+    };
+    let attempts = Attempts::new(actions, Planner::new(packet, &settings.builtin));
+    let is_taken = Cell::new(false);
+    let taken = || is_taken.set(true);
+    let probed =
+        cancellable(&attempts, until_done(&mut orders), &taken, async |watch| attempts.probe(watch).await);
+    let explain = async {
+        tokio::time::sleep(SILENT).await;
+        if !is_taken.get() {
+            let text =
+                "has not started the first action: its workers may be busy, or none matches remote.platform";
+            let _ = events.send(GatewayEvent::Notice(text.into()));
+        }
+        std::future::pending().await
+    };
+    if tokio::select! { probed = probed => probed, never = explain => never }?.is_none() {
+        return Ok(());
+    }
+    let _ = events.send(GatewayEvent::Said(WorkMessage::Ready { credit: settings.jobs.get().into() }));
+    serve_leases(&attempts, &mut orders, &events).await;
+    Ok(())
+}
+
+async fn until_done(orders: &mut UnboundedReceiver<WorkMessage>) {
+    while orders.recv().await.is_some_and(|order| order != WorkMessage::Done) {}
+}
+
+async fn serve_leases(
+    attempts: &Attempts,
+    orders: &mut UnboundedReceiver<WorkMessage>,
+    events: &UnboundedSender<GatewayEvent>,
+) {
+    // Dropping a sender withdraws its lease.
+    let (mut running, mut wanted) = (FuturesUnordered::new(), BTreeMap::<u64, oneshot::Sender<()>>::new());
+    let result = loop {
+        tokio::select! {
+            order = orders.recv() => match order {
+                Some(WorkMessage::Assign(leases)) => {
+                    for lease in leases {
+                        let (keep, withdrawn) = oneshot::channel();
+                        wanted.insert(lease.lease, keep);
+                        running.push(serve_lease(attempts, lease, withdrawn, events));
+                    }
+                }
+                Some(WorkMessage::Withdraw(leases)) => wanted.retain(|lease, _| !leases.contains(lease)),
+                _ => break Ok(()),
+            },
+            Some(ended) = running.next() => match ended {
+                Ok(lease) => drop(wanted.remove(&lease)),
+                Err(error) => break Err(error),
+            },
+        }
+    };
+    // The run must not take the withdrawals below for answers.
+    if let Err(error) = &result {
+        let _ = events.send(last_event(error));
+    }
+    drop(wanted);
+    while running.next().await.is_some() {}
+}
+
+fn last_event(error: &RemoteError) -> GatewayEvent {
+    match error {
+        RemoteError::Outdated(reason) => GatewayEvent::Outdated(reason.clone()),
+        _ => GatewayEvent::Failed {
+            reason: error.to_string(),
+            again: matches!(error, RemoteError::Unavailable(_)),
+        },
+    }
+}
+
+/// Answers one lease, and returns its number.
+async fn serve_lease(
+    attempts: &Attempts,
+    RemoteLease { lease, case, keep_output }: RemoteLease,
+    withdrawn: oneshot::Receiver<()>,
+    events: &UnboundedSender<GatewayEvent>,
+) -> Result<u64, RemoteError> {
+    let tell = |news| drop(events.send(GatewayEvent::Said(WorkMessage::News(vec![news]))));
+    let (arrived, queued, name) = (Instant::now(), Cell::new(None), case.name.clone());
+    let executing = || {
+        if queued.get().is_none() {
+            queued.set(Some(arrived.elapsed()));
+            tell(RemoteNews::Started { lease, name: name.clone() });
+        }
+    };
+    let attempt = async |watch: &Watch<'_>| attempts.attempt(case, keep_output, watch).await;
+    let ending =
+        cancellable(attempts, withdrawn, &executing, attempt).await?.unwrap_or(RemoteEnding::Withdrawn);
+    let mut queued = queued.get();
+    // Servers need not report every stage.
+    if let (RemoteEnding::Judged(run), None) = (&ending, queued) {
+        executing();
+        queued = Some(arrived.elapsed().saturating_sub(run.output.duration));
+    }
+    tell(RemoteNews::Finished { lease, ending, queued: queued.unwrap_or_default() });
+    Ok(lease)
+}
+
+/// Does some work unless `stop` comes first. An operation that it leaves unfinished is cancelled.
+async fn cancellable<T>(
+    attempts: &Attempts,
+    stop: impl Future,
+    executing: &dyn Fn(),
+    work: impl AsyncFnOnce(&Watch<'_>) -> Result<T, RemoteError>,
+) -> Result<Option<T>, RemoteError> {
+    let name = RefCell::default();
+    let watch = Watch { name: &name, executing };
+    let result = tokio::select! {
+        result = work(&watch) => result.map(Some),
+        _ = stop => Ok(None),
+    };
+    if let Some(name) = name.take() {
+        attempts.actions.server.cancel(name).await;
+    }
+    result
+}

@@ -1,0 +1,189 @@
+//! The server's digest function, and the cache of what it makes of files.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use bazel_remote_apis::build::bazel::remote::execution::v2::Digest;
+use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value;
+use flotilla_actors::content::inputs::{SendError, Source};
+use flotilla_actors::execution::marker::RunId;
+use flotilla_messages::inputs::{Digest as OwnDigest, Hasher};
+use rayon::prelude::*;
+use sha2::digest::DynDigest;
+
+use crate::error::RemoteError;
+
+/// The cache starts again with the current files when it has this many entries besides them.
+const MOST_OTHERS: usize = 200_000;
+
+/// A digest function that this client has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HashFunction(pub Value);
+
+impl HashFunction {
+    /// All of them, the preferred one first: files need no second reading for BLAKE3.
+    pub const ALL: [Self; 4] =
+        [Self(Value::Blake3), Self(Value::Sha256), Self(Value::Sha384), Self(Value::Sha512)];
+
+    /// `None` for BLAKE3.
+    fn hasher(self) -> Option<Box<dyn DynDigest>> {
+        match self.0 {
+            Value::Sha256 => Some(Box::new(sha2::Sha256::default())),
+            Value::Sha384 => Some(Box::new(sha2::Sha384::default())),
+            Value::Sha512 => Some(Box::new(sha2::Sha512::default())),
+            _ => None,
+        }
+    }
+
+    pub fn of(self, bytes: &[u8]) -> Digest {
+        let hash = self.hasher().map_or_else(
+            || OwnDigest::of(bytes).to_string(),
+            |mut hasher| {
+                hasher.update(bytes);
+                hexadecimal(&mut *hasher)
+            },
+        );
+        Digest { hash, size_bytes: bytes.len() as i64 }
+    }
+
+    /// Returns the last parts of a blob's name for ByteStream. The older functions are told by the length of the hash.
+    pub fn resource(self, digest: &Digest) -> String {
+        let function = if self.0 == Value::Blake3 { "blake3/" } else { "" };
+        format!("{function}{}/{}", digest.hash, digest.size_bytes)
+    }
+
+    /// Returns the digests of files by their own ones. Blocks, and uses all cores. Only those are read that the cache in
+    /// `dir` lacks: it is by content, so it is never out of date.
+    pub fn of_files(
+        self,
+        files: &BTreeMap<OwnDigest, Source>,
+        dir: Option<&Path>,
+    ) -> Result<BTreeMap<OwnDigest, Digest>, RemoteError> {
+        let path =
+            dir.filter(|_| self.hasher().is_some()).map(|dir| dir.join(self.0.as_str_name().to_lowercase()));
+        let text = path.as_ref().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default();
+        let length = self.of(b"").hash.len();
+        let entries =
+            text.lines().filter_map(|line| line.split_once(' ')).filter(|(_, hash)| hash.len() == length);
+        let known: BTreeMap<&str, &str> = entries.collect();
+        let hashed = files.par_iter().map(|(own, source)| {
+            let (hash, is_new) = match known.get(own.to_string().as_str()) {
+                Some(hash) => ((*hash).to_owned(), false),
+                None => (self.of_file(*own, source)?, true),
+            };
+            Ok((*own, Digest { hash, size_bytes: source.size as i64 }, is_new))
+        });
+        let hashed: Vec<_> = hashed.collect::<Result<_, SendError>>().map_err(outdated)?;
+        if let Some(path) = path.filter(|_| hashed.iter().any(|(.., is_new)| *is_new)) {
+            let keeps = known.len() < MOST_OTHERS + files.len();
+            let old = known.iter().filter(|_| keeps).map(|(own, hash)| format!("{own} {hash}\n"));
+            let new = hashed.iter().filter(|(.., is_new)| *is_new || !keeps);
+            let new = new.map(|(own, digest, _)| format!("{own} {}\n", digest.hash));
+            if let Err(error) = replace(&path, &old.chain(new).collect::<String>()) {
+                log::warn!(
+                    "the next run will read all inputs again: cannot write {}: {error}",
+                    path.display()
+                );
+            }
+        }
+        Ok(hashed.into_iter().map(|(own, digest, _)| (own, digest)).collect())
+    }
+
+    fn of_file(self, own: OwnDigest, source: &Source) -> Result<String, SendError> {
+        let Some(mut hasher) = self.hasher() else { return Ok(own.to_string()) };
+        match &source.content {
+            Some(content) => hasher.update(content),
+            None => {
+                let mut file = CheckedFile::open(own, source)?;
+                while let Some(piece) = file.next(256 << 10)? {
+                    hasher.update(&piece);
+                }
+            }
+        }
+        Ok(hexadecimal(&mut *hasher))
+    }
+}
+
+/// Converts the error of an input that is not as it was scanned.
+pub fn outdated(error: SendError) -> RemoteError {
+    RemoteError::Outdated(error.to_string())
+}
+
+fn hexadecimal(hasher: &mut dyn DynDigest) -> String {
+    let mut bytes = vec![0; hasher.output_size()];
+    let _ = hasher.finalize_into_reset(&mut bytes);
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let partial = path.with_extension(RunId::random().to_string());
+    fs::create_dir_all(path.parent().unwrap_or(path))?;
+    fs::write(&partial, text)
+        .and_then(|()| fs::rename(&partial, path))
+        .inspect_err(|_| drop(fs::remove_file(&partial)))
+}
+
+/// A file that yields its last piece only if its content is what was scanned.
+pub struct CheckedFile {
+    file: File,
+    path: PathBuf,
+    left: u64,
+    hasher: Hasher,
+    own: OwnDigest,
+}
+
+impl CheckedFile {
+    pub fn open(own: OwnDigest, source: &Source) -> Result<Self, SendError> {
+        let path = source.path.clone();
+        let file = File::open(&path).map_err(|source| SendError::Io { path: path.clone(), source })?;
+        Ok(Self { file, path, left: source.size, hasher: Hasher::new(), own })
+    }
+
+    /// Reads the next `most` bytes, or the rest.
+    pub fn next(&mut self, most: usize) -> Result<Option<Vec<u8>>, SendError> {
+        if self.left == 0 {
+            return Ok(None);
+        }
+        let mut piece = vec![0; self.left.min(most as u64) as usize];
+        self.file.read_exact(&mut piece).map_err(|source| match source.kind() {
+            io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
+            _ => SendError::Io { path: self.path.clone(), source },
+        })?;
+        self.hasher.update(&piece);
+        self.left -= piece.len() as u64;
+        if self.left == 0 && self.hasher.digest() != self.own {
+            return Err(SendError::Changed(self.path.clone()));
+        }
+        Ok(Some(piece))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_read_once_and_only_with_the_content_that_was_scanned() {
+        let (dir, sha256) = (tempfile::tempdir().unwrap(), HashFunction(Value::Sha256));
+        let path = dir.path().join("file");
+        let files = BTreeMap::from([(
+            OwnDigest::of(b"abc"),
+            Source { path: path.clone(), size: 3, order: 1, content: None },
+        )]);
+        let hash =
+            || sha256.of_files(&files, Some(dir.path())).map(|all| all.into_values().next().unwrap().hash);
+        fs::write(&path, "abd").unwrap();
+        assert!(matches!(hash(), Err(RemoteError::Outdated(_))));
+        fs::write(&path, "abc").unwrap();
+        let expected = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!(hash().unwrap(), expected);
+        fs::remove_file(&path).unwrap();
+        assert_eq!(hash().unwrap(), expected);
+    }
+}

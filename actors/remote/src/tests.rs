@@ -1,0 +1,272 @@
+//! Tests of the gateway, with the real wrapper and a double of a server.
+
+use std::fs;
+use std::num::NonZeroU16;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value::{
+    self, Blake3, Md5, Sha256, Sha512,
+};
+use flotilla_actors::content::inputs::{Selection, StatCache, scan};
+use flotilla_actors::run::proxy::{Gateway, GatewayEvent, GatewayJob};
+use flotilla_messages::packet::{Engine, Native, WorkPacket};
+use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::{
+    Arg, Exit, Fingerprint, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
+};
+use tokio::sync::mpsc::unbounded_channel;
+use tonic::Code;
+
+use crate::action::WRAPPER;
+use crate::double::{Double, Fault};
+use crate::{CacheUse, RemoteGateway, RemoteSettings};
+
+/// A server, and a tree whose engine is `sh -c`.
+struct Site {
+    double: Double,
+    settings: RemoteSettings,
+    root: tempfile::TempDir,
+    probes: Vec<Vec<String>>,
+    /// The bytes of inputs that the last job has sent.
+    sent: u64,
+}
+
+impl Site {
+    fn new(function: Value, zstd: bool) -> Self {
+        let ((double, address), root) = (Double::start(function, zstd), tempfile::tempdir().unwrap());
+        fs::create_dir_all(root.path().join("t/empty")).unwrap();
+        fs::write(root.path().join("t/sh"), "#!/bin/sh\nexec /bin/sh -c \"$@\"\n").unwrap();
+        fs::set_permissions(root.path().join("t/sh"), PermissionsExt::from_mode(0o755)).unwrap();
+        fs::write(root.path().join("t/large"), "0123456789".repeat(300_000)).unwrap();
+        fs::write(root.path().join("t/small"), "typed\n".repeat(100)).unwrap();
+        symlink("large", root.path().join("t/link")).unwrap();
+        let settings = RemoteSettings {
+            authority: address.to_string(),
+            tls: false,
+            instance: "main".into(),
+            headers: [("token".into(), "secret".into())].into(),
+            ca: None,
+            identity: None,
+            platform: [("pool".into(), "a".into())].into(),
+            priority: 7,
+            jobs: NonZeroU16::MIN,
+            cache: CacheUse::Off,
+            digests: None,
+            builtin: Vec::new(),
+        };
+        Self { double, settings, root, probes: Vec::new(), sent: 0 }
+    }
+
+    /// Runs a job with one test. Returns its ending, or why the gateway has failed.
+    async fn run(&mut self, case: TestCase) -> Result<RemoteEnding, String> {
+        let root = self.root.path().to_owned();
+        let selection = Selection { root: root.clone(), chosen: vec!["t".into()], ..Selection::default() };
+        let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
+        let packet = WorkPacket {
+            offers_all: false,
+            recipient: Fingerprint([0; 32]),
+            exporter: [0; 32],
+            root: tree.root,
+            client_root: root.display().to_string(),
+            engine: Engine::Native(Native { probes: self.probes.clone(), ..Native::here() }),
+            trials: Vec::new(),
+            env: vec![("A".into(), "of the run".into())],
+            output_cap: 4 << 20,
+            memory: false,
+            max_heavy: 1,
+            tests: 1,
+            issued: 0,
+        };
+        let ((to_gateway, orders), (events, mut incoming)) = (unbounded_channel(), unbounded_channel());
+        Arc::new(RemoteGateway::new(self.settings.clone())).serve(GatewayJob {
+            tree,
+            packet,
+            orders,
+            events,
+        });
+        self.sent = 0;
+        loop {
+            match incoming.recv().await.unwrap() {
+                GatewayEvent::Sent { unpacked, .. } => self.sent += unpacked,
+                GatewayEvent::Failed { reason, .. } | GatewayEvent::Outdated(reason) => return Err(reason),
+                GatewayEvent::Said(WorkMessage::Ready { .. }) => {
+                    let lease = RemoteLease { lease: 1, case: case.clone(), keep_output: true };
+                    to_gateway.send(WorkMessage::Assign(vec![lease])).unwrap();
+                }
+                GatewayEvent::Said(WorkMessage::News(mut news)) => {
+                    if let Some(RemoteNews::Finished { ending, .. }) = news.pop() {
+                        return Ok(ending);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    async fn judged(&mut self, case: TestCase) -> JudgedRun {
+        match self.run(case).await {
+            Ok(RemoteEnding::Judged(run)) => run,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn stdout(&mut self, case: TestCase) -> String {
+        self.judged(case).await.output.stdout.text().into_owned()
+    }
+
+    async fn unable(&mut self, case: TestCase) -> String {
+        match self.run(case).await {
+            Ok(RemoteEnding::Unable { reason }) => reason,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn executions(&self) -> usize {
+        std::mem::take(&mut self.double.state().executed).len()
+    }
+}
+
+fn script(text: &str) -> TestCase {
+    let program = Program::Shell(Arg::Path("t/sh".into()));
+    TestCase {
+        program,
+        args: vec![Arg::Text(text.into())],
+        timeout: Duration::from_secs(60),
+        ..TestCase::for_tests("a")
+    }
+}
+
+#[test]
+fn the_wrapper_is_small_and_static() {
+    assert!(WRAPPER.len() <= 2_000_000, "{}", WRAPPER.len());
+    // A dynamic program names its loader in its first page.
+    assert!(!WRAPPER[..4096].windows(3).any(|bytes| bytes == b"ld-"));
+}
+
+#[tokio::test]
+async fn inputs_and_outputs_arrive_whole_with_each_digest_function_and_only_once() {
+    for (function, zstd) in [(Sha256, false), (Blake3, true), (Sha512, true)] {
+        let mut site = Site::new(function, zstd);
+        let test = script("cat t/link; test -d t/empty && printf '\\377%s' \"$A $PWD\" >&2");
+        let output = site.judged(test.clone()).await.output;
+        assert!(output.stdout.bytes == fs::read(site.root.path().join("t/large")).unwrap());
+        assert_eq!(
+            output.stderr.bytes,
+            [b"\xff", format!("of the run {}", site.root.path().display()).as_bytes()].concat()
+        );
+        assert!(site.sent > 3_000_000);
+        assert_eq!(site.double.state().compressed.map(|count| count > 0), [zstd; 2]);
+        let (request, action) = site.double.state().executed.remove(0);
+        assert_eq!((request.execution_policy.unwrap().priority, action.do_not_cache), (7, true));
+        assert_eq!(action.platform.unwrap().properties[0].name, "pool");
+        site.judged(test).await;
+        assert_eq!(site.sent, 0);
+    }
+}
+
+#[tokio::test]
+async fn signals_timeouts_and_leftovers_are_reported() {
+    let mut site = Site::new(Sha256, false);
+    let crashed = site.judged(script("kill -SEGV $$")).await;
+    assert_eq!((crashed.judgement.outcome, crashed.output.exit), (Outcome::Crash, Exit::Signal(11)));
+    assert_eq!(site.judged(script("exit 139")).await.judgement.outcome, Outcome::Fail);
+    let (timeout, term_grace) = (Duration::from_secs(1), Some(Duration::from_millis(100)));
+    let flooded = site.judged(TestCase { timeout, term_grace, ..script("trap '' TERM; yes") }).await;
+    assert_eq!((flooded.judgement.outcome, flooded.output.exit), (Outcome::Timeout, Exit::Signal(9)));
+    let left = site.judged(script("setsid sleep 1000 &")).await.output.left_behind;
+    assert_eq!(left.len(), 1);
+    assert!(!fs::exists(format!("/proc/{}", left[0].pid)).unwrap());
+}
+
+#[tokio::test]
+async fn made_files_setup_commands_and_terminals_work() {
+    let mut site = Site::new(Sha256, false);
+    let parts = vec![
+        Part::Text("wc -l <".into()),
+        Part::QuotedPath("t/small".into()),
+        Part::Text("; ls ${0%/*}".into()),
+    ];
+    let recipe = Some(Box::new(Recipe { parts, harness: None, beside: vec!["t/large".into()] }));
+    let args = vec![Arg::Text(". $0".into()), Arg::Compiled];
+    assert_eq!(site.stdout(TestCase { recipe, args, ..script("") }).await, "100\nlarge\n");
+
+    let with_setup = |text| {
+        let TestCase { program, args, env, unset_env, timeout, .. } = script(text);
+        TestCase {
+            setup: Some(Box::new(SetupCommand { program, args, env, unset_env, timeout })),
+            ..script("cat $TMPDIR/a")
+        }
+    };
+    assert_eq!(site.stdout(with_setup("echo ready >$TMPDIR/a")).await, "ready\n");
+    assert!(
+        site.unable(with_setup("echo no; false")).await.ends_with("failed: it ended with exit code 1\nno")
+    );
+
+    let with = |streams, text| TestCase {
+        process: Some(Box::new(ProcessSetup { streams, umask: Some(0o27), ..Default::default() })),
+        ..script(text)
+    };
+    assert_eq!(site.stdout(with(Streams::Files, "test -f /dev/stdout && umask")).await, "0027\n");
+    let terminal = Streams::Terminal { input: Some(Arg::Path("t/small".into())) };
+    assert!(site.stdout(with(terminal, "read word </dev/tty; echo \"<$word>\"")).await.contains("<typed>"));
+}
+
+#[tokio::test]
+async fn faults_of_the_server_are_mended_or_are_no_verdict() {
+    let mut site = Site::new(Sha256, false);
+    for (fault, executions) in [(Fault::Broken, 1), (Fault::Forgotten, 2), (Fault::Evicted, 1)] {
+        site.double.state().faults.push(fault);
+        assert_eq!(site.stdout(script("echo a")).await, "a\n");
+        assert_eq!(site.executions(), executions, "{fault:?}");
+    }
+    for code in [Code::Internal, Code::DeadlineExceeded, Code::ResourceExhausted] {
+        site.double.state().faults.push(Fault::Status(code));
+        assert_eq!(site.unable(script("exit 1")).await, format!("it says {code:?}: no disk"));
+    }
+    assert!(
+        site.unable(script("kill -9 $PPID"))
+            .await
+            .starts_with("the wrapper ended with exit code 1 and no report")
+    );
+    let missing = TestCase { program: Program::Shell(Arg::Path("t/none".into())), ..script("") };
+    assert!(site.unable(missing).await.contains("t/none: No such file"));
+}
+
+#[tokio::test]
+async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
+    let mut site = Site::new(Sha256, false);
+    site.probes = vec![vec!["t/sh".into(), "no-such-loader".into()]];
+    assert!(
+        site.run(script(""))
+            .await
+            .unwrap_err()
+            .contains("does not work there (remote.platform): sh ended with exit code 127")
+    );
+    site.settings.headers.clear();
+    assert!(site.run(script("")).await.unwrap_err().starts_with("it refuses the credentials"));
+    assert!(
+        Site::new(Md5, false).run(script("")).await.unwrap_err().starts_with("its digest function is MD5")
+    );
+}
+
+#[tokio::test]
+async fn only_passes_come_from_the_cache_and_only_on_request() {
+    let mut site = Site::new(Sha256, false);
+    for (cache, text, is_cached) in [
+        (CacheUse::Read, "true", false),
+        (CacheUse::On, "true", false),
+        (CacheUse::On, "true", true),
+        (CacheUse::Read, "true", true),
+        (CacheUse::Off, "true", false),
+        (CacheUse::On, "false", false),
+        (CacheUse::On, "false", false),
+    ] {
+        site.settings.cache = cache;
+        assert_eq!(site.judged(script(text)).await.output.cached, is_cached, "{cache:?} {text}");
+        assert_eq!(site.executions(), usize::from(!is_cached));
+    }
+    fs::write(site.root.path().join("t/small"), "changed").unwrap();
+    assert!(!site.judged(script("true")).await.output.cached);
+}

@@ -1,0 +1,87 @@
+//! Saves tests the start of a process: by the fork server of the built-in shell, or by a warm engine.
+//!
+//! Whatever goes wrong with either, the test runs in a new process instead.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use flotilla_messages::{Program, TestCase};
+
+use crate::execution::process::{FORK_SERVER, Launch, Launcher, Resident};
+
+/// The number of tests after which a fork server is replaced: it cannot free what it has prepared.
+const FORKS: u32 = 2000;
+/// After this number of processes in a row that have failed at their first test, no more of that kind are started.
+const MOST_FAILURES: u32 = 5;
+
+/// The resident processes of one kind, at most one for each job slot.
+#[derive(Default)]
+pub(super) struct Residents {
+    kept: Mutex<BTreeMap<usize, Resident>>,
+    failures: AtomicU32,
+}
+
+impl Residents {
+    /// Does some work with a process for `launch`, which is replaced after `most` tests. Returns `None` if there is none,
+    /// or if `work` does, which ends the process.
+    pub(super) fn with<T>(
+        &self,
+        (slot, launcher, launch): (usize, &Launcher, Launch<'_>),
+        most: u32,
+        work: impl FnOnce(&mut Resident) -> Option<T>,
+    ) -> Option<T> {
+        if !self.are_used() {
+            return None;
+        }
+        let kept = self.kept().remove(&slot);
+        let mut resident = Resident::reuse(kept, launcher, launch, most).ok();
+        let result = resident.as_mut().and_then(work);
+        if result.is_some() || resident.as_ref().is_some_and(Resident::is_proven) {
+            let _ =
+                self.failures.fetch_update(Relaxed, Relaxed, |count| (count < MOST_FAILURES).then_some(0));
+        } else {
+            self.failures.fetch_add(1, Relaxed);
+        }
+        let resident = resident.filter(|_| result.is_some());
+        self.kept().extend(resident.map(|resident| (slot, resident)));
+        result
+    }
+
+    /// The same with a fork server. `work` gets the arguments of the shell.
+    pub(super) fn with_server<T>(
+        &self,
+        (slot, launcher, launch): (usize, &Launcher, Launch<'_>),
+        builtin: &[OsString],
+        work: impl FnOnce(&mut Resident, &[OsString]) -> Option<T>,
+    ) -> Option<T> {
+        let argv = [builtin, &[FORK_SERVER.into()]].concat();
+        self.with((slot, launcher, Launch { argv: &argv, ..launch }), FORKS, |server| {
+            work(server, &launch.argv[builtin.len()..])
+        })
+    }
+
+    pub(super) fn are_used(&self) -> bool {
+        self.failures.load(Relaxed) < MOST_FAILURES
+    }
+
+    /// Ends those that are idle, and starts no more.
+    pub(super) fn end(&self) {
+        self.failures.store(MOST_FAILURES, Relaxed);
+        self.kept().clear();
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, Resident>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether a fork is the same to a test as a new process with these words.
+pub(super) fn can_fork(case: &TestCase, argv: &[OsString], builtin: &[OsString]) -> bool {
+    case.program == Program::Builtin
+        && case.process.is_none()
+        && !builtin.is_empty()
+        && argv.starts_with(builtin)
+        && !argv.iter().any(|word| word.as_encoded_bytes().contains(&0))
+}

@@ -1,0 +1,122 @@
+//! The fork server of the built-in shell: a test is a fork of a process whose engine is ready.
+//!
+//! ```text
+//!  worker                              server
+//!    | ---- length, arguments ------->   reaps the last fork, prepares, forks
+//!    | <--- process id                   the fork leads a process group
+//!    | <--- wait status                  the fork stays a zombie, so its number is safe to signal
+//! ```
+//!
+//! Numbers have four bytes, and each argument ends with NUL. Forks write to the server's pipes: the shell cannot start
+//! processes, so nothing else has these open.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+
+use fork::Fork;
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, WaitId, WaitIdOptions, setpgid, waitid};
+
+use super::end_watch::EndWatch;
+use super::resident::Resident;
+use super::spawn;
+
+/// The only argument that makes the built-in shell a fork server; internal.
+pub const FORK_SERVER: &str = "--fork-server";
+
+/// The server's end. The process must have only one thread.
+pub struct ForkServer {
+    socket: UnixStream,
+    last: Option<Pid>,
+}
+
+impl ForkServer {
+    /// Takes the socket from standard input, which then is `/dev/null`.
+    ///
+    /// # Errors
+    /// No descriptor is left.
+    pub fn new() -> io::Result<Self> {
+        let socket = io::stdin().as_fd().try_clone_to_owned()?.into();
+        rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
+        Ok(Self { socket, last: None })
+    }
+
+    /// Waits for the arguments of the next test.
+    ///
+    /// # Errors
+    /// The worker has left.
+    pub fn request(&mut self) -> io::Result<Vec<OsString>> {
+        let mut bytes = vec![0; usize::try_from(number(&self.socket)?).map_err(io::Error::other)?];
+        self.socket.read_exact(&mut bytes)?;
+        self.last.take().map(spawn::reap).transpose()?;
+        let words = bytes.split_inclusive(|byte| *byte == 0);
+        Ok(words.map(|word| OsString::from_vec(word[..word.len() - 1].to_vec())).collect())
+    }
+
+    /// Forks. Returns `None` in the fork, and itself in the server once the fork has ended.
+    ///
+    /// # Errors
+    /// The system cannot fork, or the worker has left.
+    pub fn fork(mut self) -> io::Result<Option<Self>> {
+        let Fork::Parent(raw) = fork::fork()? else {
+            // Both do it: either may go on first.
+            let _ = setpgid(None, None);
+            return Ok(None);
+        };
+        let child = Pid::from_raw(raw).ok_or(io::ErrorKind::InvalidData)?;
+        // It may have ended already.
+        let _ = setpgid(Some(child), Some(child));
+        self.socket.write_all(&raw.to_ne_bytes())?;
+        let ended =
+            retry_on_intr(|| waitid(WaitId::Pid(child), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT))?;
+        let status = ended.and_then(|it| it.exit_status().map(|code| code << 8).or(it.terminating_signal()));
+        self.socket.write_all(&status.ok_or(io::ErrorKind::InvalidData)?.to_ne_bytes())?;
+        self.last = Some(child);
+        Ok(Some(self))
+    }
+}
+
+fn number(mut socket: &UnixStream) -> io::Result<i32> {
+    let mut bytes = [0; 4];
+    socket.read_exact(&mut bytes).map(|()| i32::from_ne_bytes(bytes))
+}
+
+impl Resident {
+    /// Has the server fork. No argument may contain NUL. An error has no code of the system: it must not be retried.
+    pub(super) fn fork(&self, args: &[OsString]) -> io::Result<Pid> {
+        let words: Vec<u8> =
+            args.iter().flat_map(|arg| arg.as_encoded_bytes().iter().chain(&[0])).copied().collect();
+        let length = i32::try_from(words.len()).map_err(io::Error::other)?.to_ne_bytes();
+        let asked = (&self.socket).write_all(&[&length[..], &words].concat());
+        let raw = asked.and_then(|()| number(&self.socket)).map_err(io::Error::other)?;
+        // To signal the group 1 would be to signal all processes.
+        Some(raw).filter(|raw| *raw > 1).and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData.into())
+    }
+
+    pub(super) fn status_of_fork(&self) -> io::Result<ExitStatus> {
+        number(&self.socket).map(ExitStatus::from_raw)
+    }
+}
+
+/// Learns of the end of a fork from its server.
+pub(super) struct ForkEnd<'a>(pub &'a Resident);
+
+impl EndWatch for ForkEnd<'_> {
+    fn arm(&mut self, _: Pid) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn descriptor(&self) -> io::Result<BorrowedFd<'_>> {
+        Ok(self.0.socket.as_fd())
+    }
+
+    fn disarm(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

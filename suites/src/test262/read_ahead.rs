@@ -1,0 +1,224 @@
+//! Reads the frontmatter of many tests at once, and keeps it in a file for the next listing.
+//!
+//! The file has a digest and then a line for each test: its name, a stamp of its metadata, and its facts. A line is valid
+//! while the stamp is the same. A test that was changed in the two seconds before it was read gets no stamp, because it
+//! could change again within one step of the file system's clock. The digests of inputs follow the same rule.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::{Negative, Phase};
+
+use super::frontmatter::Frontmatter;
+use crate::syntax::read::{read, regular};
+
+/// Fewer tests are read sooner than the file.
+const FEWEST: usize = 256;
+/// More than there are processors: on a cold disk, most threads wait.
+const THREADS: usize = 12;
+/// The minimum age of a change in seconds, not counting the current one.
+const SETTLED: i64 = 2;
+/// Separates the items of a list.
+const ITEM: &str = "\x1f";
+
+/// The lines of tests.
+#[derive(Debug, Default)]
+pub struct ReadAhead {
+    text: String,
+    /// Where the line of a test is, by the hash of its name.
+    lines: HashMap<u64, Range<usize>>,
+}
+
+impl ReadAhead {
+    /// Reads the tests `NAME.js` in `dir`, except those that a file in `cache` knows. `texts` are searched for in their
+    /// sources. Tests that cannot be read are left out: reading them alone reports why.
+    pub fn new(dir: &Path, names: &[&str], texts: &[&str], cache: Option<&Path>) -> Self {
+        if names.len() < FEWEST {
+            return Self::default();
+        }
+        let file = cache.map(|cache| cache.join(hash((dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
+        let text = file.as_deref().and_then(load).unwrap_or_default();
+        let mut all = Self { lines: HashMap::with_capacity(names.len()), text: String::new() };
+        all.extend(text);
+        let outdated = in_parallel(names, |name| {
+            let known = all.line(name);
+            match facts(&dir.join([name, ".js"].concat()), known, texts) {
+                Some(Cow::Borrowed(_)) => None,
+                // An empty line is not decoded.
+                found => Some([name, "\t", &found.unwrap_or_default(), "\n"].concat()),
+            }
+        });
+        let before = all.text.len();
+        all.extend(outdated.concat());
+        if let Some(file) = file.filter(|_| all.text.len() > before) {
+            // The next listing is slower then, and no more.
+            let _ = save(&file, all.lines.values().map(|range| &all.text[range.clone()]).collect());
+        }
+        all
+    }
+
+    /// Adds lines, which replace those of the same tests.
+    fn extend(&mut self, text: String) {
+        let mut at = self.text.len();
+        for line in text.split_inclusive('\n') {
+            self.lines.extend(line.split_once('\t').map(|(name, _)| (hash(name), at..at + line.len())));
+            at += line.len();
+        }
+        self.text = if self.text.is_empty() { text } else { std::mem::take(&mut self.text) + &text };
+    }
+
+    /// Returns the stamp and the facts of a test.
+    fn line(&self, name: &str) -> Option<&str> {
+        self.text[self.lines.get(&hash(name))?.clone()]
+            .strip_prefix(name)?
+            .strip_prefix('\t')?
+            .strip_suffix('\n')
+    }
+
+    /// Returns the frontmatter of a test, and those of the texts that its source has.
+    pub fn get(&self, name: &str) -> Option<(Frontmatter, &str)> {
+        decode(self.line(name)?.split_once('\t')?.1)
+    }
+}
+
+fn in_parallel<T: Send>(names: &[&str], each: impl Fn(&str) -> Option<T> + Sync) -> Vec<T> {
+    let (chunks, all) = (Mutex::new(names.chunks(64)), Mutex::new(Vec::with_capacity(names.len())));
+    let next = || chunks.lock().ok()?.next();
+    let work = || {
+        let own: Vec<T> = std::iter::from_fn(next)
+            .flatten()
+            .filter(|name| !name.bytes().any(|byte| byte < b' '))
+            .filter_map(|name| each(name))
+            .collect();
+        all.lock().map(|mut all| all.extend(own)).is_ok()
+    };
+    std::thread::scope(|scope| {
+        // This thread does the work of those that cannot be started.
+        (1..THREADS).for_each(|_| drop(std::thread::Builder::new().spawn_scoped(scope, work)));
+        work();
+    });
+    all.into_inner().unwrap_or_default()
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns `known` if it is valid, or else reads the test.
+fn facts<'a>(path: &Path, known: Option<&'a str>, texts: &[&str]) -> Option<Cow<'a, str>> {
+    let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()?;
+    let it = regular(path).ok()?;
+    let stamp = hash((
+        it.dev(),
+        it.ino(),
+        it.size(),
+        it.mode(),
+        [it.mtime(), it.mtime_nsec(), it.ctime(), it.ctime_nsec()],
+    ));
+    let stamp = format!("{stamp:016x}");
+    if let Some(known) = known.filter(|known| known.starts_with(&stamp)) {
+        return Some(known.into());
+    }
+    let source = read(path).ok()?;
+    let found: Vec<&str> = texts
+        .iter()
+        .copied()
+        .filter(|text| memchr::memmem::find(&source, text.as_bytes()).is_some())
+        .collect();
+    let facts = encode(&Frontmatter::read(&source).ok()?, &found.join(ITEM))?;
+    Some(format!("{}\t{facts}", if it.mtime().max(it.ctime()) < now - SETTLED { &stamp } else { "" }).into())
+}
+
+/// `None` if the line would not say the same, because a value has a separator.
+fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
+    let Frontmatter { flags, features, includes, negative, esid, es5id, es6id } = matter;
+    let negative = negative.as_ref().map(|it| format!("{}{ITEM}{}", it.phase, it.kind));
+    let lists = [flags, features, includes].map(|list| list.join(ITEM)).join("\t");
+    let others = [&negative, esid, es5id, es6id].map(|text| text.as_deref().unwrap_or_default()).join("\t");
+    let line = format!("{lists}\t{others}\t{found}");
+    (!line.contains(['\n', '\r']) && decode(&line).is_some_and(|read| read.0 == *matter && read.1 == found))
+        .then_some(line)
+}
+
+fn decode(line: &str) -> Option<(Frontmatter, &str)> {
+    let mut fields = line.split('\t');
+    let mut list = || Some(fields.next()?.split_terminator('\x1f').map(String::from).collect());
+    let (flags, features, includes) = (list()?, list()?, list()?);
+    let negative = match fields.next()?.split_once('\x1f') {
+        Some((phase, kind)) => Some(Negative { phase: Phase::named(phase)?, kind: kind.into() }),
+        None => None,
+    };
+    let mut text = || fields.next().map(|text| (!text.is_empty()).then(|| text.to_owned()));
+    let (esid, es5id, es6id) = (text()?, text()?, text()?);
+    Some((Frontmatter { flags, features, includes, negative, esid, es5id, es6id }, fields.next()?))
+}
+
+fn load(file: &Path) -> Option<String> {
+    let mut bytes = read(file).ok()?;
+    let digest = bytes.split_off(bytes.len().checked_sub(Digest::SIZE)?);
+    String::from_utf8(bytes).ok().filter(|text| Digest::of(text.as_bytes()).0[..] == digest)
+}
+
+fn save(file: &Path, text: String) -> io::Result<()> {
+    let mut bytes = text.into_bytes();
+    bytes.extend(Digest::of(&bytes).0);
+    let partial = file.with_extension(std::process::id().to_string());
+    fs::create_dir_all(file.parent().unwrap_or(file))?;
+    fs::write(&partial, bytes)
+        .and_then(|()| fs::rename(&partial, file))
+        .inspect_err(|_| drop(fs::remove_file(&partial)))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_line_counts_only_with_the_stamp_of_a_file_that_had_settled() {
+        let dir = tempfile::tempdir().unwrap();
+        let fresh = dir.path().join("a.js");
+        fs::write(&fresh, "/*---\nflags: [raw]\n---*/ $262.agent").unwrap();
+        let line = facts(&fresh, None, &["import", "$262.agent"]).unwrap();
+        assert_eq!(line, "\traw\t\t\t\t\t\t\t$262.agent");
+        assert_eq!(facts(&fresh, Some("\tstale"), &["$262.agent"]).unwrap(), line);
+
+        let old = Path::new("/etc/passwd");
+        let line = facts(old, None, &[]).unwrap();
+        let marked = format!("{line}kept");
+        assert_eq!(facts(old, Some(&marked), &[]).unwrap(), marked);
+        assert_eq!(facts(old, Some(&format!("x{}", &marked[1..])), &[]).unwrap(), line);
+    }
+
+    #[test]
+    fn a_damaged_file_is_ignored() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("below/cache");
+        save(&file, "a\tb\n".into()).unwrap();
+        assert_eq!(load(&file).unwrap(), "a\tb\n");
+        fs::write(&file, [b"x", &fs::read(&file).unwrap()[1..]].concat()).unwrap();
+        assert_eq!(load(&file), None);
+    }
+
+    proptest! {
+        #[test]
+        fn plain_values_are_kept_and_no_others_are_changed(word in "[a\t\n\x1f]{0,3}") {
+            let negative = Some(Negative { phase: Phase::Parse, kind: word.clone() });
+            let matter = Frontmatter { features: vec![word.clone(); 2], esid: Some(word.clone()), negative, ..Frontmatter::default() };
+            let is_plain = !word.is_empty() && word.chars().all(char::is_alphabetic);
+            prop_assert_eq!(encode(&matter, "").map(|line| decode(&line).unwrap().0), is_plain.then_some(matter));
+        }
+    }
+}

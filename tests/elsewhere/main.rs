@@ -1,0 +1,16 @@
+//! The real runner with workers and servers: by a command, by ssh, by Slurm and by the Remote Execution API.
+//!
+//! All but `launch` need root and the real programs, which `.ci/full` installs; see `site.sh`.
+
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+mod checks;
+mod launch;
+#[cfg(feature = "remote")]
+mod remote;
+mod site;
+mod slurm;
+mod ssh;
+#[path = "../support/mod.rs"]
+mod support;
