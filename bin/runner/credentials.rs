@@ -10,9 +10,8 @@ pub fn keep_with_their_server(layers: &mut [Table], section: &str) {
     let mut known = None;
     for at in 0..layers.len() {
         let url = layers[at].get(section).and_then(|settings| settings.get("remote")?.get("url")?.as_str());
-        let Some(RemoteUrl { tls, authority, .. }) = url.and_then(|url| url.parse().ok()) else { continue };
-        let server = (tls, authority);
-        if known.replace(server.clone()).is_some_and(|known| known != server) {
+        let Some(url) = url.and_then(|url| url.parse::<RemoteUrl>().ok()) else { continue };
+        if known.replace(url.clone()).is_some_and(|known| !known.is_same_server(&url)) {
             let below = layers[..at].iter_mut().filter_map(|layer| layer.get_mut(section));
             below.filter_map(Value::as_table_mut).for_each(|settings| drop(settings.remove("remote")));
         }

@@ -26,7 +26,7 @@ pub fn jobs(settings: &Settings) -> Result<usize, TooFewDescriptors> {
 }
 
 /// The number of jobs for `-j`. 0 and `None` stand for the number of processors.
-fn wanted(given: Option<usize>) -> NonZeroUsize {
+pub fn wanted(given: Option<usize>) -> NonZeroUsize {
     given
         .and_then(NonZeroUsize::new)
         .or_else(|| std::thread::available_parallelism().ok())

@@ -7,9 +7,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
-use crate::runner::elsewhere::{LaunchTable, RemoteTable};
-
 use crate::runner::control::{ChangingInputs, Flaky};
+use crate::runner::elsewhere::{LaunchTable, RemoteTable};
 use crate::terminal::Color;
 
 options! {

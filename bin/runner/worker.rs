@@ -12,7 +12,7 @@ use flotilla_actors::kit::{allow_descriptors, host_name};
 
 use crate::helper_process::{job_host_command, shell_command};
 use crate::runner::directories::{cache_directory, expanded};
-use crate::runner::logging;
+use crate::runner::{jobs, logging};
 
 options! {
     /// Runs tests for the runner that started it, over standard input and output
@@ -75,9 +75,7 @@ impl WorkerCommand {
         let default = || Some(cache_directory()?.join("worker").join(host_name()));
         let store =
             self.store.map_or_else(default, |store| expanded(&store)).ok_or(WorkerFailure::NoStore)?;
-        let processors = std::thread::available_parallelism()
-            .map_or(1, |count| count.get().try_into().unwrap_or(u16::MAX));
-        let jobs = self.jobs.filter(|jobs| *jobs > 0).unwrap_or(processors);
+        let jobs = u16::try_from(jobs::wanted(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
         allow_descriptors(1024 + 10 * u64::from(jobs));
         let builtin = shell_command(&std::env::current_exe()?);
         let settings = WorkSettings { builtin, job_host: job_host_command(), ..WorkSettings::default() };

@@ -93,6 +93,11 @@ fn crates() -> impl Iterator<Item = (&'static str, Modules)> {
     CRATES.iter().map(|(dir, _)| (*dir, Modules::read(&root.join(dir))))
 }
 
+/// Returns the number of imports or types that a crate must exceed: fewer mean that its files were not understood.
+fn too_few(dir: &str) -> usize {
+    if dir.starts_with("actors/remote/") { 3 } else { 50 }
+}
+
 /// Returns the imports that are part of a circle: those whose target leads back to their source.
 fn circle(imports: &BTreeSet<(String, String)>) -> Vec<&(String, String)> {
     let leads_back = |from: &String, to: &String| {
@@ -156,7 +161,7 @@ fn modules_do_not_import_one_another_in_circles() {
 fn files_do_not_import_one_another_in_circles() {
     for (dir, modules) in crates() {
         let imports = modules.between_files();
-        assert!(imports.len() > 3, "the imports of {dir} are found at all: {}", imports.len());
+        assert!(imports.len() > too_few(dir), "the imports of {dir} are found at all: {}", imports.len());
         let circle = circle(&imports);
         assert!(circle.is_empty(), "{dir}: {circle:#?}");
     }
@@ -193,7 +198,7 @@ fn a_types_name_stands_for_one_thing_in_its_crate() {
                 }
             }
         }
-        assert!(known.len() > 3, "the types of {dir} are found at all: {}", known.len());
+        assert!(known.len() > too_few(dir), "the types of {dir} are found at all: {}", known.len());
     }
     assert!(twice.is_empty(), "{twice:#?}");
 }

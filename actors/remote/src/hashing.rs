@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 use bazel_remote_apis::build::bazel::remote::execution::v2::Digest;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value;
 use flotilla_actors::content::inputs::{SendError, Source};
-use flotilla_actors::execution::marker::RunId;
+use flotilla_actors::content::sealed;
 use flotilla_messages::inputs::{Digest as OwnDigest, Hasher};
 use rayon::prelude::*;
 use sha2::digest::DynDigest;
 
 use crate::error::RemoteError;
 
+/// The cache has a line for each file: its own digest, a space, and the server's hash.
+const MAGIC: sealed::Magic = *b"FLHASH\0\x01";
 /// The cache starts again with the current files when it has this many entries besides them.
 const MOST_OTHERS: usize = 200_000;
 
@@ -64,7 +66,8 @@ impl HashFunction {
     ) -> Result<BTreeMap<OwnDigest, Digest>, RemoteError> {
         let path =
             dir.filter(|_| self.hasher().is_some()).map(|dir| dir.join(self.0.as_str_name().to_lowercase()));
-        let text = path.as_ref().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default();
+        let body = path.as_ref().and_then(|path| sealed::read(path, &MAGIC)).unwrap_or_default();
+        let text = String::from_utf8_lossy(&body);
         let length = self.of(b"").hash.len();
         let entries =
             text.lines().filter_map(|line| line.split_once(' ')).filter(|(_, hash)| hash.len() == length);
@@ -82,7 +85,7 @@ impl HashFunction {
             let old = known.iter().filter(|_| keeps).map(|(own, hash)| format!("{own} {hash}\n"));
             let new = hashed.iter().filter(|(.., is_new)| *is_new || !keeps);
             let new = new.map(|(own, digest, _)| format!("{own} {}\n", digest.hash));
-            if let Err(error) = replace(&path, &old.chain(new).collect::<String>()) {
+            if let Err(error) = save(&path, &old.chain(new).collect::<String>()) {
                 log::warn!(
                     "the next run will read all inputs again: cannot write {}: {error}",
                     path.display()
@@ -121,12 +124,9 @@ fn hexadecimal(hasher: &mut dyn DynDigest) -> String {
     })
 }
 
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let partial = path.with_extension(RunId::random().to_string());
+fn save(path: &Path, text: &str) -> io::Result<()> {
     fs::create_dir_all(path.parent().unwrap_or(path))?;
-    fs::write(&partial, text)
-        .and_then(|()| fs::rename(&partial, path))
-        .inspect_err(|_| drop(fs::remove_file(&partial)))
+    sealed::write(path, &MAGIC, text.as_bytes()).map(drop)
 }
 
 /// A file that yields its last piece only if its content is what was scanned.

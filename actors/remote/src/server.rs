@@ -162,7 +162,7 @@ fn metadata(settings: &RemoteSettings) -> Result<MetadataMap, String> {
 
 /// Returns a random UUID, as servers expect in the names of uploads.
 pub fn uuid() -> String {
-    let digits = blake3::hash(RunId::random().to_string().as_bytes()).to_hex();
+    let digits = RunId::random().to_string();
     format!(
         "{}-{}-4{}-8{}-{}",
         &digits[..8],

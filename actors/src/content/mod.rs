@@ -8,7 +8,7 @@
 //! | [`cleaning`] | what is removed from store and workspaces: by age, size and free space |
 //! | [`engine`] | what an engine needs from a machine, and what a machine provides |
 //! | `damage` | how damage on a disk shows |
-//! | `sealed` | files that can be regenerated: read if intact, otherwise ignored |
+//! | [`sealed`] | files that can be regenerated: read if intact, otherwise ignored |
 //!
 //! Threads: this module has none. Hashing and laying out use rayon's threads; callers must be on threads that may
 //! block.
@@ -21,7 +21,7 @@ pub mod cleaning;
 mod damage;
 pub mod engine;
 pub mod inputs;
-pub(crate) mod sealed;
+pub mod sealed;
 pub mod workspace;
 
 pub use damage::Findings;

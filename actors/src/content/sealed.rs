@@ -12,14 +12,14 @@ use std::path::Path;
 use flotilla_messages::inputs::{Digest, Hasher};
 
 /// The first bytes of such a file. Each version of a format has a different magic.
-pub(crate) type Magic = [u8; 8];
+pub type Magic = [u8; 8];
 
 /// The maximum size of such a file in bytes: a million files with paths of 200 bytes fit.
 const LARGEST: u64 = 512 << 20;
 
 /// Returns the body of the file. Returns `None` if there is no file, or if it cannot be used, which is logged as a
 /// warning.
-pub(crate) fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
+pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     let damaged = |why: &str| {
         log::warn!("ignoring {}, which will be rewritten: {why}", path.display());
         None
@@ -50,7 +50,10 @@ pub(crate) fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
 /// Writes the whole file, replacing an existing one atomically, and returns its metadata.
 ///
 /// The file is not synced: after a power failure it may be damaged, which [`read`] detects.
-pub(crate) fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<fs::Metadata> {
+///
+/// # Errors
+/// It cannot be written, for example because its directory is missing.
+pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<fs::Metadata> {
     let mut hasher = Hasher::new();
     hasher.update(magic);
     hasher.update(body);

@@ -9,7 +9,7 @@ use flotilla_messages::{ListCommand, ListOutput, ListRunner};
 use super::executor::LeaseId;
 use super::marker::RunId;
 use super::orphans::Orphans;
-use super::process::{Ended, Launch, Launcher, Limits, StopSignal, StopStage, Wiring, Worker};
+use super::process::{Ended, Launch, Launcher, Limits, StopSignal, StopStage, Worker};
 use super::reaper::ReaperGuard;
 
 /// The time before the limit at which a command gets SIGTERM. It gets SIGKILL after three quarters of this time, so
@@ -43,14 +43,7 @@ impl ListProcesses {
             cap: command.max_output,
         };
         let marker = run.value(LeaseId(0));
-        let launch = Launch {
-            argv: &command.argv,
-            env: &command.env,
-            unset: &command.unset_env,
-            marker: &marker,
-            orphans: None,
-            wiring: Wiring::Pipes,
-        };
+        let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
         let prepared = Worker::new().and_then(|worker| Ok((worker, StopSignal::new()?)));
         let (mut worker, stop_signal) =
             prepared.map_err(|error| format!("cannot prepare for running processes: {error}"))?;

@@ -100,9 +100,7 @@ impl ElsewhereOptions {
         launch.slurm.listen = self.slurm_listen.clone().or(launch.slurm.listen.take());
         if let Some(url) = &self.remote_url {
             // Credentials that were written for one server must not reach another.
-            if remote.url.as_ref().is_some_and(|known| {
-                (&known.value.authority, known.value.tls) != (&url.value.authority, url.value.tls)
-            }) {
+            if remote.url.as_ref().is_some_and(|known| !known.value.is_same_server(&url.value)) {
                 *remote = RemoteTable::default();
             }
             remote.url = Some(url.clone());

@@ -161,6 +161,13 @@ pub struct RemoteUrl {
     pub instance: String,
 }
 
+impl RemoteUrl {
+    /// Whether credentials for this address may be sent to the other: only the instance may differ.
+    pub fn is_same_server(&self, other: &Self) -> bool {
+        self.tls == other.tls && self.authority == other.authority
+    }
+}
+
 impl FromStr for RemoteUrl {
     type Err = &'static str;
 

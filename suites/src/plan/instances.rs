@@ -63,7 +63,7 @@ impl Tree {
                 suite.kind.read_ahead(&own.map(|(_, test_file)| all.name(test_file)).collect::<Vec<_>>());
             }
         }
-        Box::new(self.test_files().iter().flat_map(|(index, test_file)| self.listed(index, test_file)))
+        Box::new(all.iter().flat_map(|(index, test_file)| self.listed(index, test_file)))
     }
 
     /// Returns the skipped tests that were requested by name and of which no instance runs.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// The output files of an action, sorted: the [`Report`], standard error and standard output. An empty stream has none.
+/// The output files of an action, sorted: the [`Report`], standard error and standard output. Empty streams are left out.
 pub const OUTPUTS: [&str; 3] = ["report", "stderr", "stdout"];
 /// The maximum size of a stream's file in bytes. Of a longer stream, it has the first and the last half of that.
 pub const STREAM_LIMIT: usize = 16 << 20;

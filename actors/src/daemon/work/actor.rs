@@ -64,7 +64,7 @@ pub struct SessionDeps {
     pub confinement: Result<Confinement, String>,
     /// Number of tests that run at a time.
     pub jobs: NonZeroUsize,
-    /// How other peers are dialled; `None` if there are none.
+    /// Dials other peers. `None` in a worker.
     pub dialler: Option<Dialler>,
 }
 

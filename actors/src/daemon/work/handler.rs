@@ -29,6 +29,7 @@ use super::queue::{ClientQueue, Effect, Input};
 use super::session::{self, Session};
 use super::settings::WorkSettings;
 use super::sharing::{self, Demand, Sharing};
+use super::store_requests::StopInputStore;
 use super::upkeep::{MeasureStore, SweepInputs};
 use crate::content::engine::Host;
 use crate::daemon::DaemonEvent;
@@ -60,7 +61,7 @@ pub struct WorkDependencies {
     pub settings: WorkSettings,
     /// How jobs are confined, or why they are refused.
     pub confinement: Result<Confinement, String>,
-    /// How other peers are dialled; `None` if there are none.
+    /// Dials other peers. `None` in a worker.
     pub dialler: Option<Dialler>,
     /// Receives what this machine is doing.
     pub activity: Recipient<OwnActivity>,
@@ -145,8 +146,8 @@ pub struct StopWork {
 }
 
 impl WorkHandler {
-    /// Creates the actor of this listener; a worker has none. Must be called in an actix `System`. Reads some of this machine's libraries,
-    /// which takes a few milliseconds.
+    /// Creates the actor. A worker passes no listener. Must be called in an actix `System`. Reads some of this
+    /// machine's libraries, which takes a few milliseconds.
     pub fn new(
         listening: Option<Listening>,
         dependencies: WorkDependencies,
@@ -522,7 +523,7 @@ impl Handler<StopWork> for WorkHandler {
                 log::warn!(target: "work", "a job was not cleaned up in time");
             }
             // The actor may already be gone after a panic.
-            let _ = inputs.send(super::store_requests::StopInputStore).await;
+            let _ = inputs.send(StopInputStore).await;
         };
         Box::pin(wrap_future::<_, Self>(stopped).map(|(), _, context| context.stop()))
     }

@@ -7,7 +7,7 @@ use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::protocol::HostSetup;
 use crate::execution::executor::LeaseId;
-use crate::execution::process::{Ended, Launch, Launcher, Limits, StopSignal, Wiring, Worker};
+use crate::execution::process::{Ended, Launch, Launcher, Limits, StopSignal, Worker};
 
 /// The lease in the marker of the probe's processes. No well-behaved client uses this number.
 const PROBE: LeaseId = LeaseId(u64::MAX);
@@ -34,15 +34,8 @@ fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), Stri
     let client = setup.client.clone().unwrap_or_default();
     let mut argv = vec![launcher.root().join(program).into_os_string()];
     argv.extend(args.iter().map(Into::into));
-    let env = Default::default();
-    let launch = Launch {
-        argv: &argv,
-        env: &env,
-        unset: &[],
-        marker: &setup.run.value(PROBE),
-        orphans: None,
-        wiring: Wiring::Pipes,
-    };
+    let (env, marker) = (Default::default(), setup.run.value(PROBE));
+    let launch = Launch::plain(&argv, &env, &[], &marker);
     let limits = Limits {
         timeout: PROBE_TIME.saturating_sub(begun.elapsed()),
         grace: None,

@@ -17,9 +17,7 @@ use super::surroundings::Surroundings;
 use super::tree_file::TreeFiles;
 use super::warming::{self, warm_run};
 use crate::execution::executor::{Failed, Judged, LeaseId, LeaseResult};
-use crate::execution::process::{
-    Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Wiring, Worker,
-};
+use crate::execution::process::{Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Worker};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
@@ -72,16 +70,7 @@ pub(super) fn attempt(
     let passed = warming::pass((state.worker, state.scratch_dir), control, (lease, &case, warm), stop_signal);
     match passed {
         Some((output, judgement)) if !warm.checked => {
-            let (root, client) = (setup.launcher.root(), setup.client.as_ref());
-            let conclusion = Conclusion {
-                case: &case,
-                expected: None,
-                root,
-                compiled: None,
-                client,
-                cap: setup.output_cap,
-            };
-            let run = conclusion.of(output, judgement);
+            let run = conclusion(&case, setup).of(output, judgement);
             LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
         _ if stop_signal.is_raised() => LeaseResult::Withdrawn,
@@ -178,11 +167,8 @@ fn run_case(
             if !setup.trials.confirm(&case, run_trial) {
                 return LeaseResult::Withdrawn;
             }
-            let (expected, compiled, client) =
-                (expected.as_deref(), compiled.as_deref(), setup.client.as_ref());
-            let conclusion =
-                Conclusion { case: &case, expected, root, compiled, client, cap: setup.output_cap };
-            let run = conclusion.of(output, judgement);
+            let (expected, compiled) = (expected.as_deref(), compiled.as_deref());
+            let run = Conclusion { expected, compiled, ..conclusion(&case, setup) }.of(output, judgement);
             LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
         (Err(error), _) if setup.client.is_some() && is_machines_fault(&error) => {
@@ -190,6 +176,12 @@ fn run_case(
         }
         (Err(error), _) => LeaseResult::Failed(Box::new(Failed::of(case, rewritten(error.to_string())))),
     }
+}
+
+/// Returns the conclusion of a test that has neither an expected file nor a made one.
+fn conclusion<'a>(case: &'a TestCase, setup: &'a Setup) -> Conclusion<'a> {
+    let (root, client) = (setup.launcher.root(), setup.client.as_ref());
+    Conclusion { case, expected: None, root, compiled: None, client, cap: setup.output_cap }
 }
 
 fn limits(case: &TestCase, setup: &Setup) -> Limits {
@@ -208,14 +200,7 @@ fn prepare(
 ) -> Option<Result<(), String>> {
     let argv = command.argv(setup.launcher.root(), &setup.builtin);
     let marker = setup.run.value(lease);
-    let launch = Launch {
-        argv: &argv,
-        env: &command.env,
-        unset: &command.unset_env,
-        marker: &marker,
-        orphans: None,
-        wiring: Wiring::Pipes,
-    };
+    let launch = Launch::plain(&argv, &command.env, &command.unset_env, &marker);
     let limits =
         Limits { timeout: command.timeout, grace: Some(SETUP_GRACE), abort: false, cap: SETUP_OUTPUT };
     let ended = worker.run(&setup.launcher, launch, limits, [&mut |_| {}, &mut |_| {}], stop_signal);

@@ -222,8 +222,8 @@ impl Control {
         state.running.is_empty()
     }
 
-    /// Ends resident processes, and those that outlived their tests. Must be called when no test is running. Returns whether nothing is
-    /// left.
+    /// Ends resident processes, and those that outlived their tests. Must be called when no test is running. Returns
+    /// whether nothing is left.
     pub fn end_orphans(&self) -> bool {
         self.end_residents();
         self.setup.orphans.as_ref().is_none_or(Orphans::end_all)

@@ -15,7 +15,7 @@ use super::scratch_dir::{ScratchDir, ScratchError};
 use super::tree_file::TreeFiles;
 use crate::execution::executor::LeaseId;
 use crate::execution::marker::RunId;
-use crate::execution::process::{Launch, Launcher, ProcessError, Wiring};
+use crate::execution::process::{Launch, Launcher, ProcessError};
 use crate::execution::reaper::ReaperGuard;
 use crate::execution::scratch;
 
@@ -70,9 +70,7 @@ pub fn debug(
     let marker = run.value(LeaseId(0));
     if let Some(setup) = &case.setup {
         let argv = setup.argv(launcher.root(), builtin);
-        let (env, unset) = (&setup.env, &setup.unset_env);
-        let launch =
-            Launch { argv: &argv, env, unset, marker: &marker, orphans: None, wiring: Wiring::Pipes };
+        let launch = Launch::plain(&argv, &setup.env, &setup.unset_env, &marker);
         let mut command = launcher.command(launch)?;
         let status = command.process_group(getpgrp().as_raw_nonzero().get()).status();
         let status = status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
@@ -81,14 +79,7 @@ pub fn debug(
         }
     }
     let argv = case.argv(launcher.root(), builtin, compiled.as_deref());
-    let launch = Launch {
-        argv: &argv,
-        env: &case.env,
-        unset: &case.unset_env,
-        marker: &marker,
-        orphans: None,
-        wiring: Wiring::Pipes,
-    };
+    let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
     let mut command = launcher.command(launch)?;
     command.process_group(getpgrp().as_raw_nonzero().get());
     for signal in [SIGINT, SIGQUIT] {

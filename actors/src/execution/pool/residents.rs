@@ -24,8 +24,8 @@ pub(super) struct Residents {
 }
 
 impl Residents {
-    /// Does some work with a process for `launch`, which is replaced after `most` tests. Returns `None` if there is none,
-    /// or if `work` does, which ends the process.
+    /// Calls `work` with a process for `launch`, which is replaced after `most` tests. Returns `None` if no process is
+    /// available. If `work` returns `None`, the process is ended.
     pub(super) fn with<T>(
         &self,
         (slot, launcher, launch): (usize, &Launcher, Launch<'_>),

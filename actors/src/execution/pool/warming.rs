@@ -9,7 +9,7 @@ use super::control::Control;
 use super::scratch_dir::ScratchDir;
 use super::tree_file::TreeFiles;
 use crate::execution::executor::LeaseId;
-use crate::execution::process::{Launch, Limits, StopSignal, Wiring, Worker};
+use crate::execution::process::{Launch, Limits, StopSignal, Worker};
 
 /// A test that prints more bytes to a stream runs in a process of its own.
 const MOST_OUTPUT: usize = 64 << 10;
@@ -36,14 +36,7 @@ pub(super) fn pass(
     let file = scratch_dir.put(&warm.recipe, TreeFiles { root, of_client: setup.client.is_some() }).ok()?;
     let (argv, marker) =
         (case.argv_with(&warm.args, root, &setup.builtin, Some(&file)), setup.run.value(lease));
-    let launch = Launch {
-        argv: &argv,
-        env: &case.env,
-        unset: &case.unset_env,
-        marker: &marker,
-        orphans: None,
-        wiring: Wiring::Pipes,
-    };
+    let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
     let limits = Limits { timeout: case.timeout.min(MOST_TIME), grace: None, abort: false, cap: MOST_OUTPUT };
     let run = |engine: &mut _| worker.run_warm(engine, &file, limits, stop_signal);
     let mut output =

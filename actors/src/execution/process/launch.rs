@@ -39,6 +39,18 @@ pub struct Launch<'a> {
     pub wiring: Wiring<'a>,
 }
 
+impl<'a> Launch<'a> {
+    /// Returns a command with two pipes, whose leftover processes are not reported.
+    pub fn plain(
+        argv: &'a [OsString],
+        env: &'a BTreeMap<String, String>,
+        unset: &'a [String],
+        marker: &'a str,
+    ) -> Self {
+        Self { argv, env, unset, marker, orphans: None, wiring: Wiring::Pipes }
+    }
+}
+
 /// What the standard streams of a command are connected to.
 #[derive(Clone, Copy, Debug)]
 pub enum Wiring<'a> {

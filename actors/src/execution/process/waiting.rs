@@ -79,8 +79,8 @@ pub(super) fn wait(
     Ok(Ready { ended, stop_signal, streams: [out_ready && out.is_some(), err_ready && err.is_some()] })
 }
 
-/// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile. Returns at once if
-/// the process must be killed.
+/// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile.
+/// Returns at once if the process must be killed.
 pub(super) fn read_until(
     until: Instant,
     stop_signal: &StopSignal,

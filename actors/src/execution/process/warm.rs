@@ -57,12 +57,11 @@ impl Worker {
         let duration = age();
         drain(engine.socket.as_fd(), stop_signal, &mut streams, &mut self.buffer);
         let (stdout, code) = answer(streams[0].whole()?, number)?;
-        let captured = |bytes: &[u8]| Captured { bytes: bytes.into(), total: bytes.len() as u64, tail: 0 };
         Some(Output {
             exit: Exit::Code(code),
             timed_out: false,
-            stdout: captured(stdout),
-            stderr: captured(streams[1].whole()?),
+            stdout: Captured::whole(stdout),
+            stderr: Captured::whole(streams[1].whole()?),
             duration,
             memory: Memory::default(),
             left_behind: Vec::new(),

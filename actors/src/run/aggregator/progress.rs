@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
     CaseId, Event, EventKind, FlakyTest, Outcome, PeerNews, PeerPart, PeerShare, Place, RunEnd, RunStats,
-    RunStatus, RunningTest, Summary, TestReport,
+    RunStatus, RunningTest, Summary, TestReport, Warmth,
 };
 
 /// A point in time by two clocks.
@@ -174,7 +174,7 @@ impl Progress {
         let counts = &mut self.stats.counts;
         counts.leaked += u64::from(report.leftovers().is_some());
         counts.cached += u64::from(report.is_cached());
-        counts.warm += u64::from(report.has_warmth(flotilla_messages::Warmth::Warm));
+        counts.warm += u64::from(report.has_warmth(Warmth::Warm));
         if report.as_expected {
             counts.expected += 1;
             if report.flaky() {

@@ -3,12 +3,14 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use flotilla_messages::inputs::Hasher;
+use flotilla_messages::inputs::Digest;
 use tokio::sync::OnceCell;
+
+use crate::content::digest_of;
 
 /// A program that can be sent.
 #[derive(Clone, Debug)]
@@ -21,8 +23,8 @@ pub(super) struct WorkerBinary {
 }
 
 impl WorkerBinary {
-    /// Whether this is its content.
-    pub(super) fn has(&self, content: &Hasher) -> bool {
+    /// Whether its content has this digest.
+    pub(super) fn has(&self, content: Digest) -> bool {
         self.name == name(content)
     }
 }
@@ -61,7 +63,7 @@ impl Binaries {
         named.filter(|platform| *platform != own).chain([own.clone()]).collect()
     }
 
-    /// Returns the program for a platform, or why there is none.
+    /// Returns the program for a platform. Fails if it is missing or unreadable.
     pub(super) async fn of(&self, platform: &str) -> Result<WorkerBinary, String> {
         let (name, own) = (format!("runner-{platform}"), own_platform());
         let path = match self.dir.as_ref().map(|dir| dir.join(&name)) {
@@ -83,17 +85,13 @@ impl Binaries {
 }
 
 fn read(path: &Path) -> io::Result<WorkerBinary> {
-    let (mut file, mut hasher, mut size) = (File::open(path)?, Hasher::new(), 0);
-    let mut buffer = vec![0; 256 << 10];
-    while let count @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..count]);
-        size += count as u64;
-    }
-    Ok(WorkerBinary { path: path.into(), size, name: name(&hasher) })
+    let mut file = File::open(path)?;
+    let digest = digest_of(&mut file)?;
+    Ok(WorkerBinary { path: path.into(), size: file.stream_position()?, name: name(digest) })
 }
 
-fn name(content: &Hasher) -> String {
-    format!("runner-{:.32}", content.digest().to_string())
+fn name(content: Digest) -> String {
+    format!("runner-{:.32}", content.to_string())
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ impl SshSession {
             hasher.update(piece);
             left -= piece.len() as u64;
             // The host would keep other content under this name.
-            if left == 0 && !binary.has(&hasher) {
+            if left == 0 && !binary.has(hasher.digest()) {
                 return Err(format!(
                     "cannot send {}: it has changed since the run began",
                     binary.path.display()

@@ -18,8 +18,7 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::Place;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::port::work::LARGE_BLOB;
-use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::port::work::{LARGE_BLOB, WorkMessage};
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};

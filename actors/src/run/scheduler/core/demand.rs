@@ -54,13 +54,7 @@ impl Core {
             self.leases.live_until(self.leases.last()).filter(|(_, leased)| leased.started.is_none());
         let leased = leased
             .map(|(_, it)| (self.table.constraint(it.index), self.table.length(it.index).seconds(typical)));
-        let slots = self
-            .executors
-            .iter()
-            .map(|(_, one)| one)
-            .filter(|one| one.is_usable())
-            .map(Executor::slots)
-            .sum::<usize>();
+        let slots: usize = self.usable_executors().map(Executor::slots).sum();
         let at_once =
             |constraint: Constraint| if constraint.heavy || constraint.serial { 1 } else { slots.max(1) };
         let seconds =
@@ -70,14 +64,17 @@ impl Core {
 
     /// Returns how many more peers of average size are needed to reach `wanted` slots.
     fn peers_for(&self, wanted: f64, slots: fn(&Executor) -> usize, assumed: f64) -> usize {
-        let usable = || self.executors.iter().map(|(_, executor)| executor).filter(|one| one.is_usable());
-        let peers = || usable().filter(|executor| !executor.is_local());
+        let peers = || self.usable_executors().filter(|executor| !executor.is_local());
         let each = match peers().count() {
             0 => assumed,
             count => peers().map(slots).sum::<usize>() as f64 / count as f64,
         };
-        let missing = wanted - usable().map(slots).sum::<usize>() as f64;
+        let missing = wanted - self.usable_executors().map(slots).sum::<usize>() as f64;
         (missing.max(0.0) / each).ceil() as usize
+    }
+
+    fn usable_executors(&self) -> impl Iterator<Item = &Executor> {
+        self.executors.iter().map(|(_, executor)| executor).filter(|one| one.is_usable())
     }
 
     /// Returns the median of the seconds that running tests have taken so far.
