@@ -107,10 +107,8 @@ impl Logs {
                 }
             })
         });
-        fern::Dispatch::new()
+        in_one_order(fern::Dispatch::new().chain(to_file).chain(to_terminal))
             .format(|out, _, record| out.finish(format_args!("{}", line(record))))
-            .chain(to_file)
-            .chain(to_terminal)
             .apply()?;
         std::panic::set_hook(Box::new(|panic| log::error!("panic: {panic}")));
         Ok(Self { file, terminal: on })
@@ -250,6 +248,15 @@ fn level_from_environment() -> Option<LevelFilter> {
     level.ok()
 }
 
+/// Passes one line at a time to `outputs`, so that all of them have the lines of different threads in the same order.
+fn in_one_order(outputs: fern::Dispatch) -> fern::Dispatch {
+    let (level, outputs) = outputs.into_log();
+    let outputs = Mutex::new(outputs);
+    fern::Dispatch::new().level(level).chain(fern::Output::call(move |record| {
+        outputs.lock().unwrap_or_else(PoisonError::into_inner).log(record);
+    }))
+}
+
 /// A dispatch that filters by the configured levels.
 fn dispatch(settings: &config::Log) -> fern::Dispatch {
     let all = fern::Dispatch::new().level(settings.level.filter());
@@ -329,6 +336,31 @@ mod tests {
         ] {
             assert!(line_of(target, "x").contains(&format!(" {part}: x")), "{target}");
         }
+    }
+
+    #[test]
+    fn lines_of_two_threads_do_not_swap_places_between_outputs() {
+        let seen = [(); 2].map(|()| Arc::new(Mutex::new(Vec::new())));
+        let outputs = seen.clone().into_iter().fold(fern::Dispatch::new(), |outputs, seen| {
+            outputs.chain(fern::Output::call(move |record| {
+                seen.lock().unwrap().push(record.args().to_string());
+                std::thread::yield_now();
+            }))
+        });
+        let (_, logger) = in_one_order(outputs).into_log();
+        std::thread::scope(|scope| {
+            for thread in 0..4 {
+                let logger = &logger;
+                scope.spawn(move || {
+                    (0..200).for_each(|n| {
+                        logger.log(&Record::builder().args(format_args!("{thread} {n}")).build());
+                    });
+                });
+            }
+        });
+        let [file, terminal] = seen.map(|seen| seen.lock().unwrap().clone());
+        assert_eq!(file.len(), 800);
+        assert_eq!(file, terminal);
     }
 
     #[test]
