@@ -8,7 +8,7 @@
     benches/node.py TREE peers [SUITE...]      on three peers, each in a network namespace, against this machine
 
 The binary is TREE/out/Release/node. Everything runs with -j2 in a new network namespace that has only a loopback interface,
-which needs root; with --user, the runners then run as that user, who must own the tree. `runner` starts without a history.
+which needs root; with --user, the runners and daemons then run as that user, who must own the tree. `runner` starts without a history.
 """
 
 import argparse
@@ -96,6 +96,17 @@ def verdicts():
 def xargs():
     listed = subprocess.check_output([args.runner, "--no-config", "--list-format=json", "parallel"], cwd=args.tree)
     tests = [test for test in map(json.loads, listed.splitlines()) if not test["skipped"]]
+    names = sorted({test["name"] for test in tests})
+    size = -(-len(names) // args.slices)
+    totals = {by_xargs: 0, by_runner: 0}
+    for number, at in enumerate(range(0, len(names), size)):
+        chosen = set(names[at:at + size])
+        for way in list(totals)[::-1 if number % 2 else 1]:
+            totals[way] += way([test for test in tests if test["name"] in chosen])
+    print(f"wall time {totals[by_runner]:.1f} s against {totals[by_xargs]:.1f} s: {totals[by_runner] / totals[by_xargs]:.3f} of that of xargs")
+
+
+def by_xargs(tests):
     with tempfile.TemporaryFile("w+") as lines:
         for number, test in enumerate(tests):
             env = [f"{name}={value}" for name, value in (test["env"] | {"TEST_SERIAL_ID": number}).items()]
@@ -105,8 +116,14 @@ def xargs():
         plain = Run(["xargs", "-0", "-n1", "-P2", "sh", "-c", WRAPPER, "sh"], stdin=lines).wait()
     codes = (plain.dir / "codes").read_text().split()
     print(f"xargs: {len(codes)} of {len(tests)} lines ran, {len(codes) - codes.count('0')} failed, {plain.seconds:.1f} s")
-    ours = runner("parallel").wait().describe("runner")
-    print(f"wall time {ours.seconds / plain.seconds:.3f} of that of xargs")
+    assert len(codes) == len(tests)
+    return plain.seconds
+
+
+def by_runner(tests):
+    ours = runner(*sorted({test["argv"][-1] for test in tests})).wait().describe("runner")
+    assert sum(map(len, ours.verdicts().values())) == len(tests)
+    return ours.seconds
 
 
 def isolate():
@@ -128,7 +145,8 @@ def peers():
         return subprocess.check_output(list(map(str, words)), text=True).strip()
 
     def peerd(home, *words, inside=()):
-        return output(*inside, Path(args.runner).with_name("peerd"), "--home", home, *words)
+        user = ["setpriv", f"--reuid={args.user}", f"--regid={args.user}", "--clear-groups"] if args.user else []
+        return output(*inside, *user, Path(args.runner).with_name("peerd"), "--home", home, *words)
 
     def key(home):
         return home / "trusted" / f"{peerd(home, 'fingerprint')}.pem"
@@ -137,6 +155,7 @@ def peers():
     with contextlib.ExitStack() as stack:
         homes = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         homes.chmod(0o755)
+        os.chown(homes, args.user or 0, args.user or 0)
         own, words = homes / "own", []
         peerd(own, "setup")
         for number in range(3):
@@ -153,7 +172,7 @@ def peers():
             peerd(home, "start", "--allow-root", "--set", "work.jobs=1", "--set", f"work.address={net}.2:7000", inside=inside)
             stack.callback(peerd, home, "stop", inside=inside)
             words += ["--peer", f"{net}.2:7000"]
-        there = runner("--home", own, "--local-jobs=0", *words, *args.suites).wait().describe("peers")
+        there = runner("--home", own, f"--local-jobs={args.local_jobs}", *words, *args.suites).wait().describe("peers")
     print(f"{differences(there, here)} different")
 
 
@@ -161,6 +180,8 @@ parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.R
 parser.add_argument("tree", type=lambda path: Path(path).resolve())
 parser.add_argument("what", choices=["verdicts", "xargs", "isolate", "twice", "peers"])
 parser.add_argument("suites", nargs="*")
+parser.add_argument("--slices", type=int, default=10, help="for xargs: the two take turns this often, because a machine's speed drifts")
+parser.add_argument("--local-jobs", type=int, default=0, help="for peers: with 1, this machine takes part and confirms their failures")
 parser.add_argument("--user", type=int, metavar="UID")
 parser.add_argument("--runner", type=os.path.abspath, default=Path(__file__).resolve().parent.parent / "target/release/runner")
 args = parser.parse_args()

@@ -39,6 +39,16 @@ fn tests_are_selected_by_suite_path_subsystem_and_regular_expression() {
     ended(&tree.run(&["parallel/test-(os"]), 2, &["missing ), unterminated subpattern"]);
 }
 
+#[test]
+fn a_test_whose_file_has_two_extensions_is_selected_by_its_printed_name() {
+    let tree = tree();
+    tree.file("test/parallel/test-twice.js.js", "");
+    for word in ["parallel/test-twice.js", "test/parallel/test-twice.js.js"] {
+        assert_eq!(names(&tree, &[word]), "parallel/test-twice.js");
+    }
+    assert_eq!(names(&tree, &["parallel/test-os-eol"]), "parallel/test-os-eol");
+}
+
 /// Regression: the arguments of `make test-ci` and `make test-all-suites` were refused.
 #[test]
 fn entries_of_the_test_directory_that_are_not_suites_are_ignored_with_a_warning() {

@@ -81,7 +81,9 @@ pub fn selectors(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<
 fn matching(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<Selector>> {
     let is_subsystem =
         text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') && !suites.iter().any(|it| it == text);
-    let path = without_extension(text.strip_prefix("test/").unwrap_or(text));
+    let path = text.strip_prefix("test/").unwrap_or(text);
+    // The name of a test may end in an extension itself: Node 18 has a file `...-encrypted.js.js`.
+    let path = if test_root.join(format!("{path}.js")).is_file() { path } else { without_extension(path) };
     let pattern = match is_subsystem {
         true => format!("*/test*-{text}-*"),
         false if path.contains(['*', '?', '+', '|', '(', '[', '{', '\\', '.']) && !text.starts_with('/') => {

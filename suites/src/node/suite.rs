@@ -13,6 +13,14 @@ use super::testcfg::{SuiteClass, Testcfg};
 use crate::kind::{Bound, Engine, Needs, TestKey, VariantChoice};
 use crate::kit::place::Place;
 
+/// The files of V8 that tests of Node 18 to 25 read: `parallel/test-icu-minimum-version` and
+/// `js-native-api/test_general/testInstanceOf`.
+const READ_OF_V8: [&str; 3] = [
+    "deps/v8/src/objects/intl-objects.h",
+    "deps/v8/test/mjsunit/instanceof.js",
+    "deps/v8/test/mjsunit/instanceof-2.js",
+];
+
 /// One of Node's suites.
 #[derive(Debug)]
 pub struct NodeSuite {
@@ -43,7 +51,7 @@ impl NodeSuite {
         self.config.section == "internet"
     }
 
-    /// Returns what another machine needs: tests read files all over the tree, but for V8's sources and the build.
+    /// Returns what another machine needs: tests read files all over the tree, except for the build and most of V8.
     ///
     /// # Errors
     /// The tests can run only on this machine.
@@ -68,7 +76,9 @@ impl NodeSuite {
             !["deps", "deps/v8", "out"].iter().any(|it| path == Path::new(it))
                 && !run.options.outdir.starts_with(path)
         };
-        let paths = below("").chain(below("deps")).filter(is_wanted).chain([own.to_owned()]).collect();
+        let of_v8 = READ_OF_V8.into_iter().map(PathBuf::from).filter(|path| root.join(path).is_file());
+        let paths =
+            below("").chain(below("deps")).filter(is_wanted).chain(of_v8).chain([own.to_owned()]).collect();
         let engines = vec![Engine { program: program.clone(), probe: Some("--version") }];
         Ok(Needs { paths, engines, native: self.config.class == SuiteClass::Addon, rest: false })
     }

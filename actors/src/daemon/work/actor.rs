@@ -193,9 +193,9 @@ impl WorkSession {
 
     fn lay_out(&mut self, context: &mut Context<Self>) {
         let run = RunId::random();
-        let asked = wrap_future::<_, Self>(
-            self.deps.inputs.send(LayOut { job: self.client.id, tmp: run.to_string() }),
-        );
+        // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
+        let tmp = format!("{:.12}", run.to_string());
+        let asked = wrap_future::<_, Self>(self.deps.inputs.send(LayOut { job: self.client.id, tmp }));
         context.spawn(asked.map(|answer, this, context| match answer {
             Ok(Ok(Laid::Out { root, tmp })) => this.start(run, &Place { root, tmp }, context),
             Ok(Ok(Laid::Lacking)) => this.input(Input::Lacking, context),
