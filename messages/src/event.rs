@@ -196,9 +196,10 @@ impl TestReport {
         self.output.as_ref().is_some_and(|output| output.cached)
     }
 
-    /// The word for a result that does not come from a process of its own in this run: `cached` or `warm`.
-    pub fn shortcut(&self) -> Option<&'static str> {
-        self.is_cached().then_some("cached").or(self.has_warmth(Warmth::Warm).then_some("warm"))
+    /// Where the result comes from, if not from a process of its own in this run.
+    pub fn shortcut(&self) -> Option<Shortcut> {
+        let warm = self.has_warmth(Warmth::Warm).then_some(Shortcut::Warm);
+        self.is_cached().then_some(Shortcut::Cached).or(warm)
     }
 
     /// Whether its output has this to do with a warm engine.
@@ -232,6 +233,26 @@ impl TestReport {
     pub fn doubt(&self) -> Option<&str> {
         let case = self.case.as_ref().filter(|_| !self.as_expected)?;
         case.expectation.doubt.as_deref()
+    }
+}
+
+/// The source of a result for which the run started no process of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Shortcut {
+    /// The action cache of a Remote Execution server.
+    Cached,
+    /// A [warm engine](crate::warm).
+    Warm,
+}
+
+impl Shortcut {
+    /// The word that reports show.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Cached => "cached",
+            Self::Warm => "warm",
+        }
     }
 }
 

@@ -86,7 +86,7 @@ pub use changed::ChangedInputs;
 pub use confinement::Extent;
 pub use content::TestContent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
-pub use event::{Event, EventKind, PeerNews, PeerPart, TestReport, Times};
+pub use event::{Event, EventKind, PeerNews, PeerPart, Shortcut, TestReport, Times};
 pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use header::{BuildHeader, Forecast, Rounds, RunHeader};

@@ -234,8 +234,8 @@ impl Reporter for Json {
                 if let Some(note) = report.changed_note() {
                     self.changed.entry(note).or_default().add(&report.name);
                 }
-                if let Some(word) = report.shortcut() {
-                    self.shortcuts.entry(word).or_default().add(&report.name);
+                if let Some(shortcut) = report.shortcut() {
+                    self.shortcuts.entry(shortcut.as_str()).or_default().add(&report.name);
                 }
                 for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
                     top.note(report, &self.context);

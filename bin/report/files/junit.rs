@@ -45,8 +45,8 @@ impl Junit {
         if let Some(note) = report.changed_note() {
             case.add_property(("changed_inputs", note.as_str()));
         }
-        if let Some(word) = report.shortcut() {
-            case.add_property((word, "true"));
+        if let Some(shortcut) = report.shortcut() {
+            case.add_property((shortcut.as_str(), "true"));
         }
         case.add_property(("attempt", report.attempt.to_string().as_str()));
         case.add_property(("queued", seconds(report.times.queued).as_str()));

@@ -163,7 +163,7 @@ fn message(report: &TestReport) -> String {
         report.differs_on.as_ref().map(|peer| format!("differs on {peer}")),
         report.leftovers().map(|processes| format!("left behind {processes}")),
         report.changed_note(),
-        report.shortcut().map(String::from),
+        report.shortcut().map(|shortcut| shortcut.as_str().to_owned()),
     ];
     remarks.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }

@@ -104,7 +104,7 @@ fn line(report: &TestReport) -> String {
     let reason = report.skip_reason().map(|reason| format!(": {reason}")).unwrap_or_default();
     let left = report.leftovers().map(|left| format!("; left behind: {left}")).unwrap_or_default();
     let changed = report.changed_note().map(|note| format!("; {note}")).unwrap_or_default();
-    let shortcut = report.shortcut().map(|word| format!("; {word}")).unwrap_or_default();
+    let shortcut = report.shortcut().map(|it| format!("; {}", it.as_str())).unwrap_or_default();
     let path = report.name.path();
     let (name, variant) = (on_one_line(&path), report.name.variant_and_detail());
     format!("{name} {variant}: {verdict}{place}{reason}{left}{changed}{shortcut}")

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Cases, Event, EventKind, Exit, Outcome, RunEnd, TestName, TestReport, untrusted_text,
+    Cases, Event, EventKind, Exit, Outcome, RunEnd, Shortcut, TestName, TestReport, untrusted_text,
 };
 use flotilla_suites::Provenance;
 use serde::Serialize;
@@ -88,7 +88,7 @@ pub struct Finding {
     differs_on: Option<String>,
     changed_inputs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    shortcut: Option<&'static str>,
+    shortcut: Option<Shortcut>,
     placements: Vec<TrailStep>,
     time: Option<TimeSpent>,
     #[serde(flatten)]
@@ -336,9 +336,9 @@ impl Finding {
             "expected",
             self.expected_because.iter().map(|why| format!("{}: {why}", self.expected.join(" or "))),
         );
-        let shortcut = |word| match word {
-            "cached" => "cached: the result and its times are those of an earlier run",
-            _ => "warm: it shared a process with other tests",
+        let shortcut = |shortcut| match shortcut {
+            Shortcut::Cached => "cached: the result and its times are those of an earlier run",
+            Shortcut::Warm => "warm: it shared a process with other tests",
         };
         sheet.rows("result", self.shortcut.map(shortcut).map(String::from));
         sheet.rows("attempts", (self.attempts.len() > 1).then(|| self.attempts.join(", ")));
