@@ -61,6 +61,7 @@ fn what_a_harness_does_happens_for_each_test() {
         ("print('seen=1')", 1),
         ("printErr('seen=1')", 1),
         ("print('seen=' + Math.random())", 5),
+        ("print('seen=' + $262.createRealm().global.Math.random())", 5),
         ("print('seen=' + read('/proc/self/stat'))", 5),
         ("print('seen=1'); quit(0)", 1),
         ("print('seen=1'); for (let t = Date.now(); Date.now() < t + 250;);", 1),
@@ -177,6 +178,44 @@ fn only_a_pass_counts_from_a_warm_engine() {
     assert!(ran.stdout().contains("9 tests: 8 passed, 1 failed, 3 warm"), "{}", ran.all());
     assert_eq!(json(&tree.path("results"))["warm"]["default"]["test262/own"].as_array().unwrap().len(), 3);
     until("all processes have ended", || tree.processes().is_empty());
+}
+
+#[test]
+fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
+    let tree = with(&["true"]);
+    let words = [&ONE_BY_ONE[..], &shell_host(&tree), &["--warm=10", "own"]].concat();
+    let host = fs::read_to_string(tree.path("host.toml")).unwrap();
+    tree.file("host.toml", host.replace("while read", "echo no realms here >&2; exit 1; while read"));
+    let ran =
+        Ran(tree.command(&words).current_dir(tree.root()).env("FLOTILLA_LOG", "info").output().unwrap());
+    assert_eq!(after(&ran, " default: "), ["pass"], "{}", ran.all());
+    for text in ["no realms here", "--warm has saved nothing"] {
+        assert!(ran.stderr().contains(text), "{}", ran.all());
+    }
+}
+
+#[test]
+fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
+    let mut tests = ["[ -z $WARM ] || kill -KILL $WARM"; 9];
+    (tests[0], tests[8]) = ("true", "true");
+    let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
+    assert!(ran.stdout().contains("9 tests: 9 passed, 2 warm"), "{}", ran.all());
+}
+
+#[test]
+fn a_warm_pass_does_not_erase_a_known_failure() {
+    let tree = with(&["[ -n \"$WARM\" ]"]);
+    let run = |args: &[&str]| {
+        let mut command = tree.command(&[&shell_host(&tree)[..], args, &["own"]].concat());
+        Ran(command.current_dir(tree.root()).output().unwrap())
+    };
+    assert_eq!(run(&[]).code(), Some(1));
+    assert_eq!(run(&["--warm=10", "--warm-check=0"]).code(), Some(0));
+    for option in ["--rerun-failed", "--conformance=table.md", "--write-expectations=list.txt"] {
+        let ran = run(&[option, "--warm=10", "--warm-check=0"]);
+        assert!(ran.stdout().contains("1 failed"), "{}", ran.all());
+        assert!(ran.stderr().contains("--warm has no effect with"), "{}", ran.all());
+    }
 }
 
 #[test]

@@ -62,6 +62,9 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
     {
         notice!("runner: {note}");
     }
+    if let Some(option) = cli.test262.warming().and(opening::needs_cold_verdicts(&cli, &settings)) {
+        notice!("runner: --warm has no effect with {option}: each test runs in a process of its own");
+    }
     if cli.legacy.download_data || cli.legacy.download_data_only {
         left_out::report_missing_data(&root, &settings);
         if cli.legacy.download_data_only {

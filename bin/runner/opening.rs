@@ -44,6 +44,17 @@ pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppErro
     path.canonicalize().map_err(|source| AppError::Root { path, source })
 }
 
+/// Returns an option for which `--warm` is ignored, since a warm pass may be wrong: it would hide a known failure, or be
+/// written to a file that others rely on.
+pub fn needs_cold_verdicts(cli: &Cli, settings: &Settings) -> Option<&'static str> {
+    let options = [
+        (cli.control.rerun_failed.is_some(), "--rerun-failed"),
+        (settings.write_expectations.is_some(), "--write-expectations"),
+        (cli.test262.conformance.is_some(), "--conformance"),
+    ];
+    options.into_iter().find_map(|(is_given, option)| is_given.then_some(option))
+}
+
 /// The options of the tree, for a run.
 ///
 /// # Errors
@@ -56,7 +67,7 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Opt
         listings: listings(cli, settings, root),
         lists: cli.lists(),
         features: cli.test262.features.clone(),
-        warm: cli.test262.warming(),
+        warm: cli.test262.warming().filter(|_| needs_cold_verdicts(cli, settings).is_none()),
         framework: match cli.framework {
             None | Some(settings::Framework::Default | settings::Framework::StandardRunner) => {
                 Framework::Standard

@@ -5,19 +5,36 @@ use flotilla_messages::{Event, EventKind, Warmth};
 use flotilla_suites::Warming;
 
 /// The reporter that does so.
-pub struct WarmWatch(pub Warming);
+pub struct WarmWatch {
+    warming: Warming,
+    is_refuted: bool,
+}
+
+impl WarmWatch {
+    /// Creates the reporter for a run with these settings.
+    pub fn new(warming: Warming) -> Self {
+        Self { warming, is_refuted: false }
+    }
+}
 
 impl Reporter for WarmWatch {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind
             && report.attempts().any(|attempt| attempt.has_warmth(Warmth::Refuted))
         {
-            self.0.end();
+            self.warming.end();
+            self.is_refuted = true;
         }
         if let EventKind::RunFinished(end) = &event.kind
             && end.summary.counts.warm == 0
+            // The summary explains these.
+            && end.summary.stopped.is_none()
+            && !self.is_refuted
         {
-            notice!("runner: warning: --warm has saved nothing: no verdict is from a warm engine");
+            notice!(
+                "runner: warning: --warm has saved nothing: no verdict is from a warm engine \
+                 (FLOTILLA_LOG=info shows the output of engines that ended early)"
+            );
         }
     }
 }

@@ -124,14 +124,16 @@ impl Realm {
         Ok(Self { host, context, runtime })
     }
 
-    /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long, or
-    /// reaches outside.
+    /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long,
+    /// reaches outside, or needs more realms.
     pub(super) fn prepared(options: Options, harness: Option<(PathBuf, String)>) -> Option<Self> {
         let realm = Self::new(Rc::new(options), Rc::new(Output::held())).ok()?;
         if let Some((path, source)) = harness {
-            let run =
-                || realm.prepare(&source).and_then(|()| realm.run_script(&path.to_string_lossy(), source));
-            realm.host.in_advance(run)?.ok()?;
+            // All forks would draw the same random numbers in those.
+            if test262::needs_realms(&source) {
+                return None;
+            }
+            realm.host.in_advance(|| realm.run_script(&path.to_string_lossy(), source))?.ok()?;
         }
         // A collection writes to every object, so a fork would copy all their pages.
         realm.runtime.run_gc();

@@ -17,9 +17,9 @@ use super::engine::{self, Realm};
 use super::host::read_source;
 
 /// The maximum number of realms with a harness. Each makes every fork a little slower.
-const MOST_HARNESSES: usize = 16;
+const MOST_HARNESSES: usize = 6;
 /// The maximum number of realms of any kind.
-const MOST_REALMS: usize = 24;
+const MOST_REALMS: usize = 12;
 
 /// Runs the shell with the words after `runner shell`. Returns the exit code. A script that calls `quit` ends the
 /// process at once.

@@ -14,12 +14,17 @@ const MAX_REALMS: usize = 8;
 /// The report of a module that waits for ever. No negative test expects an error of this type.
 pub(super) const UNSETTLED: &str = "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n";
 
-/// Creates realms in advance if a source mentions `createRealm`.
+/// Whether a source may create realms.
+pub(super) fn needs_realms(source: &str) -> bool {
+    source.contains("createRealm")
+}
+
+/// Creates realms in advance if a source [needs](needs_realms) them.
 ///
 /// # Errors
 /// The engine cannot create a realm.
 pub(super) fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Result<()> {
-    if !source.contains("createRealm") || !host.realms.borrow().is_empty() {
+    if !needs_realms(source) || !host.realms.borrow().is_empty() {
         return Ok(());
     }
     for _ in 0..MAX_REALMS {

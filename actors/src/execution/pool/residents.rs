@@ -4,23 +4,27 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{Program, TestCase};
 
 use crate::execution::process::{FORK_SERVER, Launch, Launcher, Resident};
 
-/// The number of tests after which a fork server is replaced: it cannot free what it has prepared.
-const FORKS: u32 = 2000;
-/// After this number of processes in a row that have failed at their first test, no more of that kind are started.
+/// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
+/// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
+const FORKS: u32 = 256;
+/// If this number of processes have failed before any has completed a test, no more of that kind are started.
 const MOST_FAILURES: u32 = 5;
 
 /// The resident processes of one kind, at most one for each job slot.
 #[derive(Default)]
 pub(super) struct Residents {
     kept: Mutex<BTreeMap<usize, Resident>>,
+    /// The number of processes that failed while none had completed a test.
     failures: AtomicU32,
+    /// Whether one has. A failure is then the fault of its test.
+    is_proven: AtomicBool,
 }
 
 impl Residents {
@@ -38,10 +42,9 @@ impl Residents {
         let kept = self.kept().remove(&slot);
         let mut resident = Resident::reuse(kept, launcher, launch, most).ok();
         let result = resident.as_mut().and_then(work);
-        if result.is_some() || resident.as_ref().is_some_and(Resident::is_proven) {
-            let _ =
-                self.failures.fetch_update(Relaxed, Relaxed, |count| (count < MOST_FAILURES).then_some(0));
-        } else {
+        if result.is_some() {
+            self.is_proven.store(true, Relaxed);
+        } else if !self.is_proven.load(Relaxed) {
             self.failures.fetch_add(1, Relaxed);
         }
         let resident = resident.filter(|_| result.is_some());

@@ -21,7 +21,7 @@ use std::process::ExitStatus;
 
 use fork::Fork;
 use rustix::io::retry_on_intr;
-use rustix::process::{Pid, WaitId, WaitIdOptions, setpgid, waitid};
+use rustix::process::{Pid, WaitId, WaitIdOptions, getpid, getppid, setpgid, waitid};
 
 use super::end_watch::EndWatch;
 use super::resident::Resident;
@@ -62,9 +62,16 @@ impl ForkServer {
     /// Forks. Returns `None` in the fork, and itself in the server once the fork has ended.
     ///
     /// # Errors
-    /// The system cannot fork, or the worker has left.
+    /// The system cannot fork, or the worker has left. In the fork: the server has ended.
     pub fn fork(mut self) -> io::Result<Option<Self>> {
+        let server = getpid();
         let Fork::Parent(raw) = fork::fork()? else {
+            // If the server is killed before it has sent this process's id, the worker cannot end this process.
+            #[cfg(target_os = "linux")]
+            let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
+            if getppid() != Some(server) {
+                return Err(io::Error::other("the server has ended"));
+            }
             // Both do it: either may go on first.
             let _ = setpgid(None, None);
             return Ok(None);

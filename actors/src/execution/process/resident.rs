@@ -61,11 +61,6 @@ impl Resident {
         })
     }
 
-    /// Whether it has been given more than one test.
-    pub fn is_proven(&self) -> bool {
-        self.tests > 1
-    }
-
     pub(super) fn pid(&self) -> Pid {
         Pid::from_child(&self.child)
     }

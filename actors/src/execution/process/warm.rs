@@ -1,10 +1,11 @@
 //! One test in a [warm engine](flotilla_messages::warm).
 
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::SystemTime;
 
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::warm::answer;
 use flotilla_messages::{Captured, Exit, Memory, Output, Warmth};
 
@@ -40,8 +41,12 @@ impl Worker {
         let (clock, started, [out, err]) = (&stop_signal.clock, SystemTime::now(), engine.sources().ok()?);
         let number = engine.tests.wrapping_add(engine.offset);
         let line = format!("{} {}\n", number, file.to_str().filter(|path| !path.contains('\n'))?);
-        let (_, begun) =
-            clock.start(|| (&engine.socket).write_all(line.as_bytes()).map(|()| engine.pid())).ok()?;
+        let ask = || match (&engine.socket).write_all(line.as_bytes()) {
+            // It has ended already, which the loop below reports.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(engine.pid()),
+            written => written.map(|()| engine.pid()),
+        };
+        let (_, begun) = clock.start(ask).ok()?;
         let (mut long_out, mut long_err) = (|_: &[u8]| {}, |_: &[u8]| {});
         let mut streams =
             [Stream::new(out, limits.cap, &mut long_out), Stream::new(err, limits.cap, &mut long_err)];
@@ -49,7 +54,14 @@ impl Worker {
         while answer(streams[0].whole()?, number).is_none() {
             let rest = limits.timeout.checked_sub(age())?;
             let ready = wait(engine.socket.as_fd(), stop_signal, &streams, Some(rest)).ok()?;
-            if ready.ended || ready.stop_signal && stop_signal.stage() > StopStage::Run {
+            if ready.stop_signal && stop_signal.stage() > StopStage::Run {
+                return None;
+            }
+            if ready.ended {
+                drain(engine.socket.as_fd(), stop_signal, &mut streams, &mut self.buffer);
+                let printed: Vec<_> = streams.iter().filter_map(Stream::whole).collect();
+                let printed = untrusted_text(printed.concat().trim_ascii(), LONG);
+                log::info!("a warm engine ended during its test number {}: {printed}", engine.tests);
                 return None;
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);

@@ -8,7 +8,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::port::local::TestDuration;
-use flotilla_messages::{Event, EventKind, Outcome, RunEnd, RunStatus, TestContent, TestName, history_key};
+use flotilla_messages::{
+    Event, EventKind, Outcome, RunEnd, RunStatus, TestContent, TestName, Warmth, history_key,
+};
 
 use super::estimates::{DurationEstimates, Means};
 use crate::history::{DatabaseError, EngineFiles, HistoryDb, NewVerdict, TestDigests, UnrunTest};
@@ -181,6 +183,8 @@ impl Reporter for Recorder {
         match &event.kind {
             // It tested nothing, so its earlier outcome still holds.
             EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
+            // It may still fail in a process of its own, where it also takes longer.
+            EventKind::Finished(report) if report.has_warmth(Warmth::Warm) => {}
             EventKind::Finished(report) => {
                 self.all += 1;
                 self.any.set(true);
