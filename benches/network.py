@@ -21,6 +21,7 @@ import re
 import shutil
 import signal
 import statistics
+import socket
 import subprocess
 import sys
 import tempfile
@@ -84,7 +85,7 @@ class Bench:
     def key(self, home):
         return os.path.join(home, "trusted", self.peerd(home, "fingerprint").strip() + ".pem")
 
-    def start_peers(self, count, jobs, factors=None):
+    def start_peers(self, count, jobs, factors=None, discovery=("discovery.enabled=false",)):
         """Starts this many peers that accept our work; `factors`, by the number of a peer, make some slower."""
         for number in range(count):
             home = os.path.join(self.dir, f"peer{len(self.peers)}-{number}-{time.monotonic_ns()}")
@@ -96,22 +97,23 @@ class Bench:
             self.peerd(home, "approve", self.key(self.own))
             self.peerd(self.own, "approve", self.key(home))
             settings = ["local.address=127.0.0.1:0", "work.address=127.0.0.1:0", "status.address=127.0.0.1:0",
-                        "discovery.enabled=false", f"work.jobs={jobs}"]
+                        *discovery, f"work.jobs={jobs}"]
             self.peerd(home, "start", "--allow-root", *(word for set in settings for word in ("--set", set)))
             status = json.loads(self.peerd(home, "status", "--json"))
             work = next(port for port in status["ports"] if port["name"] == "Work")
             self.peers.append((home, work["address"], status["pid"]))
 
-    def start_own_daemon(self):
-        """Starts this machine's daemon, and waits until it can use all peers."""
-        statuses = [json.loads(self.peerd(home, "status", "--json")) for home, _, _ in self.peers]
-        seeds = [port["address"] for status in statuses for port in status["ports"] if port["name"] == "Status"]
-        settings = [f"{port}.address=127.0.0.1:0" for port in ("local", "work", "status")]
-        settings += ["discovery.enabled=false", f"discovery.peers={json.dumps(seeds)}"]
+    def start_with_own_daemon(self, count, jobs):
+        """Starts peers and this machine's daemon, and waits until it can use all of them."""
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free:
+            free.bind(("", 0))
+            discovery = [f"discovery.port={free.getsockname()[1]}", 'discovery.interfaces=["lo"]']
+        self.start_peers(count, jobs, discovery=discovery)
+        settings = [*discovery, *(f"{port}.address=127.0.0.1:0" for port in ("local", "work", "status"))]
         self.peerd(self.own, "start", "--allow-root", *(word for set in settings for word in ("--set", set)))
         self.peers.append((self.own, None, json.loads(self.peerd(self.own, "status", "--json"))["pid"]))
         for _ in range(300):
-            if self.peerd(self.own, "peers").count("not usable") == 0:
+            if "not usable" not in self.peerd(self.own, "peers"):
                 return
             time.sleep(0.1)
         sys.exit(self.peerd(self.own, "peers"))

@@ -8,7 +8,7 @@ warm     built-ins/Array on node with --warm, against `xargs -P2 node` (--test26
 start    an empty run, the first test, and memory (--v8: a tree of V8 13.8)
 listing  all of test262; "cold" drops the system's caches (--test262, root)
 sending  10,000 files to a peer, on tmpfs, against tar and zstd (--test262, --v8, zstd; root and tc for the slow link)
-short    runs of 1 to 30 s, with three peers against without. Only on request: its daemons do not find each other yet
+short    runs of 1 to 30 s, with three peers against without.
 
 A section that lacks something is skipped with a message. The directories default to FLOTILLA_TEST262 and the last of
 FLOTILLA_V8_TREES. --before names the release binaries of an older version, which then alternate with ours. Lower is better in
@@ -89,10 +89,15 @@ def different(what, one, other):
 
 def shell(_):
     root = need(args.test262, "--test262")
-    # An area without long tests. The mean, with the runner's own share, is above the median of the tests alone.
-    area = "language/expressions/class"
-    row("test262, built-in shell: mean CPU of an ordinary run, with the runner's", *medians(1, lambda version: [
-        (ran := verdicts(version, root, area))[1] / len(ran[2]) * 1000]), " ms", 1.0)
+
+    def ordinary(version):
+        # From the start of a process to its end. It has one thread, so that is at least its CPU time, with that of the fork.
+        command = [version / "runner", "--root", root, "--no-config", "--no-history", "--no-network", "-j2", "--events=-"]
+        lines = subprocess.run([*command, "--shard-count=10", "--shard-run=1"], capture_output=True).stdout.splitlines()
+        ran = [event["process"] for event in map(json.loads, lines) if event["type"] == "test_finished" and "process" in event]
+        return [statistics.median(process["duration_ns"] for process in ran) / 1e6]
+
+    row("test262, built-in shell: median time of a run, of a tenth of all tests", *medians(1, ordinary), " ms", 1.0)
     runs = [verdicts(version, root) for version in args.versions]
     row("all of test262", [run[0] for run in runs], " s")
     if args.before:
@@ -178,9 +183,8 @@ def short_runs(work, version, seconds):
     """The medians of nine runs alone and nine with peers."""
     bench = network.Bench(version, tempfile.mkdtemp(dir=work))
     root = bench.tree("tree", [f"sleep-100-{number:03}" for number in range(20 * seconds)])
-    bench.start_peers(3, 2)
     try:
-        bench.start_own_daemon()
+        bench.start_with_own_daemon(3, 2)
         command = bench.command(root, "-j2", "--variants=default")
         pairs = [(bench.run([*command, "--no-network"])[0], bench.run(command)[0]) for _ in range(9)]
     finally:
@@ -211,7 +215,7 @@ args.versions = [args.before, args.bin] if args.before else [args.bin]
 model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
 print(f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, Linux {platform.release()}, load {os.getloadavg()[0]:.1f}\n")
 print("| what | before | now | now/before | at most |\n|---|---|---|---|---|")
-for name in args.what or [name for name in sections if name != "short"]:
+for name in args.what or sections:
     with tempfile.TemporaryDirectory() as work:
         os.environ["XDG_CACHE_HOME"] = f"{work}/cache"
         try:

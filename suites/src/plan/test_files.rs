@@ -1,10 +1,15 @@
 //! The selected tests before variants: a compact table in the order they start.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use crate::expectations::Outcomes;
 use crate::kind::{TestKey, TestRef};
 use crate::kit::error::ReadError;
 use crate::plan::narrow::Narrowing;
 use crate::plan::suite::Suite;
+
+/// The maximum number of suites that are walked at once. The first test waits for all of them.
+const WALKERS: usize = 3;
 
 /// A test before variants.
 #[derive(Clone, Copy, Debug)]
@@ -62,11 +67,16 @@ impl TestFiles {
     /// Finds the tests of the suites that are left by `narrowing`, and puts them into `order`. `selectors` is the number
     /// of selectors.
     pub fn find(suites: &[Suite], selectors: usize, narrowing: &Narrowing, order: StartOrder) -> Self {
-        let excluding = vec![false; narrowing.exclusions.len()];
-        let mut test_files = Self { matched: vec![false; selectors], excluding, ..Self::default() };
-        for (i, suite) in suites.iter().enumerate() {
-            test_files.find_in(suite, u16::try_from(i).unwrap_or(u16::MAX), narrowing);
-        }
+        let empty = || {
+            let excluding = vec![false; narrowing.exclusions.len()];
+            Self { matched: vec![false; selectors], excluding, ..Self::default() }
+        };
+        let parts = map_suites(suites, |index, suite| {
+            let mut part = empty();
+            part.find_in(suite, u16::try_from(index).unwrap_or(u16::MAX), narrowing);
+            part
+        });
+        let mut test_files = parts.into_iter().reduce(Self::followed_by).unwrap_or_else(empty);
         // These sorts are stable, so that each part keeps its order.
         match order {
             StartOrder::Found => {}
@@ -112,6 +122,24 @@ impl TestFiles {
         }
     }
 
+    /// Appends the tests of the next suite.
+    fn followed_by(mut self, next: Self) -> Self {
+        let offset = u32::try_from(self.names.len()).unwrap_or(u32::MAX);
+        // The same limit as in `find_in`.
+        let moved =
+            |test: TestFile| Some(TestFile { name_start: test.name_start.checked_add(offset)?, ..test });
+        self.list.extend(next.list.into_iter().filter_map(moved));
+        self.names.push_str(&next.names);
+        for (all, own) in [(&mut self.matched, next.matched), (&mut self.excluding, next.excluding)] {
+            all.iter_mut().zip(own).for_each(|(all, own)| *all |= own);
+        }
+        self.selected += next.selected;
+        self.excluded += next.excluded;
+        self.warnings.extend(next.warnings);
+        self.unreadable = self.unreadable.or(next.unreadable);
+        self
+    }
+
     /// Returns a test's name within its suite.
     pub fn name(&self, test_file: &TestFile) -> &str {
         let start = test_file.name_start as usize;
@@ -137,4 +165,27 @@ impl TestFiles {
     pub fn excludes(&self, exclusion: usize) -> bool {
         self.excluding.get(exclusion).copied().unwrap_or_default()
     }
+}
+
+/// Calls `each` with every suite and its index, on up to [`WALKERS`] threads. Returns the results in the order of the suites.
+fn map_suites<T: Send>(suites: &[Suite], each: impl Fn(usize, &Suite) -> T + Sync) -> Vec<T> {
+    let next = AtomicUsize::new(0);
+    let take = || {
+        let index = next.fetch_add(1, Ordering::Relaxed);
+        Some((index, each(index, suites.get(index)?)))
+    };
+    let work = || std::iter::from_fn(take).collect::<Vec<_>>();
+    let mut all = std::thread::scope(|scope| {
+        // This thread does the work of those that cannot be started.
+        let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, work).ok();
+        let others: Vec<_> = (1..WALKERS.min(suites.len())).filter_map(spawn).collect();
+        let mut all = work();
+        for other in others {
+            // Going on would make the run smaller.
+            all.extend(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+        all
+    });
+    all.sort_unstable_by_key(|(index, _)| *index);
+    all.into_iter().map(|(_, result)| result).collect()
 }

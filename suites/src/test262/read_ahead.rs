@@ -1,6 +1,6 @@
 //! Reads the frontmatter of many tests at once, and keeps it in a file for the next listing.
 //!
-//! The file has a digest and then a line for each test: its name, a stamp of its metadata, and its facts. A line is valid
+//! The file has a line for each test (its name, a stamp of its metadata, and its facts) and then a digest. A line is valid
 //! while the stamp is the same. A test that was changed in the two seconds before it was read gets no stamp, because it
 //! could change again within one step of the file system's clock. The digests of inputs follow the same rule.
 
@@ -60,8 +60,11 @@ impl ReadAhead {
         let before = all.text.len();
         all.extend(outdated.concat());
         if let Some(file) = file.filter(|_| all.text.len() > before) {
-            // The next listing is slower then, and no more.
-            let _ = save(&file, all.lines.values().map(|range| &all.text[range.clone()]).collect());
+            // Sorted, so that the next listing finds neighbours in the processor's cache.
+            let mut lines: Vec<&str> = all.lines.values().map(|range| &all.text[range.clone()]).collect();
+            lines.sort_unstable();
+            // If this fails, the next listing is only slower.
+            let _ = save(&file, lines.concat());
         }
         all
     }

@@ -4,6 +4,7 @@ use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::Arc;
 
 use flotilla_messages::inputs::{Digest, Hasher};
 use rustix::fs::OFlags;
@@ -58,7 +59,7 @@ pub(super) struct Content {
     /// The file's metadata, which did not change while it was read.
     pub(super) stat: Stat,
     /// The content, if it is small.
-    pub(super) content: Option<Vec<u8>>,
+    pub(super) content: Option<Arc<[u8]>>,
 }
 
 /// Reads a file and computes its digest.
@@ -102,7 +103,7 @@ fn digest_watched(path: &Path, mut watch: impl FnMut()) -> Result<Content, ScanE
             digest: hasher.digest(),
             stat: before,
             // The content came with one call: the second one found the end.
-            content: small.then(|| buffer[..size as usize].to_vec()),
+            content: small.then(|| buffer[..size as usize].into()),
         }))
     };
     for _ in 0..ATTEMPTS {

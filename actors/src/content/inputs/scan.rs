@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -255,7 +254,7 @@ fn ship(
             let file::Content { digest, stat, content } = file::digest(path)?;
             let take = |left: u64| left.checked_sub(stat.size);
             let content = content.filter(|_| room.fetch_update(Relaxed, Relaxed, take).is_ok());
-            (digest, stat, content.map(Arc::from), true)
+            (digest, stat, content, true)
         }
     };
     let source = Source { path: path.clone(), size: stat.size, order: 0, content };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,10 +13,11 @@ use flotilla_messages::inputs::{Digest, DirectoryEntry, EntryKind, Survey, Surve
 use rayon::prelude::*;
 use rustix::io::Errno;
 
-use super::confined::{self, Trash, enter, put_link};
+use super::confined::{self, Trash, enter};
+use super::differences::Differences;
 use super::error::WorkspaceError;
 use super::shelf::SLACK;
-use super::state::{FileTable, Files, KeptFile};
+use super::state::{FileTable, KeptFile};
 use crate::content::blobs::{BlobStore, Located, PackName};
 use crate::content::damage::{copy_and_digest, digest_of, is_damage};
 
@@ -201,15 +202,37 @@ impl Laying {
 
     /// Creates directories and links, removes what the tree does not have, and records which files must be written.
     fn compare(&mut self, tree: &Survey, before: &FileTable) -> Result<(), WorkspaceError> {
+        self.make_directories(tree)?;
         let Self { root, root_path, trash, state, updated, wanted, owner, .. } = self;
+        let failed = |place, error: Errno| WorkspaceError::io("update", &shown(root_path, place, b""))(error);
+        // A job's first test waits for this, and most of it is one system call for each file.
+        let found: Vec<_> = (tree.directories.par_iter())
+            .map(|place| Differences::find(root, place, before.0.get(&place.path), *owner))
+            .collect();
+        for (directory, (place, found)) in tree.directories.iter().zip(found).enumerate() {
+            let found = found.map_err(|error| failed(place, error))?;
+            updated.removed += found.clear(root, place, trash).map_err(|error| failed(place, error))?;
+            updated.kept += found.kept.len() as u64;
+            for (entry, digest) in found.missing {
+                wanted.entry(digest).or_default().push(FilePlace { directory, entry });
+            }
+            if !found.kept.is_empty() {
+                state.0.insert(place.path.clone(), found.kept);
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the directories of the tree, and gives them their permission bits and their owner.
+    fn make_directories(&mut self, tree: &Survey) -> Result<(), WorkspaceError> {
+        let Self { root, root_path, trash, owner, .. } = self;
         // The directories on the path to the current one. In a survey, each directory comes after its parent.
         let mut way: Vec<OwnedFd> = Vec::new();
-        for (directory, place) in tree.directories.iter().enumerate() {
+        for place in &tree.directories {
             way.truncate(place.depth);
-            let path = shown(root_path, place, b"");
-            let failed = |error: Errno| WorkspaceError::io("update", &path)(error);
+            let failed = |error: Errno| WorkspaceError::io("update", &shown(root_path, place, b""))(error);
             let opened = match way.last() {
-                None => root.try_clone().map_err(WorkspaceError::io("open", &path))?,
+                None => root.try_clone().map_err(WorkspaceError::io("open", root_path))?,
                 Some(parent) => {
                     let name = place.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
                     enter(parent, name, trash).map_err(failed)?
@@ -217,51 +240,6 @@ impl Laying {
             };
             confined::set_directory_mode(&opened).map_err(failed)?;
             confined::give(&opened, *owner).map_err(failed)?;
-            let names = confined::names(&opened).map_err(failed)?;
-            for name in &names {
-                if place.directory.get(name).is_none() {
-                    trash.take(opened.as_fd(), name).map_err(failed)?;
-                    updated.removed += 1;
-                }
-            }
-            let before = before.0.get(&place.path);
-            let mut files = Files::new();
-            for (at, entry) in place.directory.entries().iter().enumerate() {
-                let name = entry.name.as_bytes();
-                match &entry.node {
-                    // The survey lists it later.
-                    EntryKind::Directory { .. } => {}
-                    EntryKind::Symlink { target } => {
-                        updated.removed += u64::from(put_link(&opened, name, target, trash).map_err(failed)?);
-                    }
-                    EntryKind::File { digest, mode, .. } => {
-                        let there = match names.binary_search_by(|other| other[..].cmp(name)) {
-                            Ok(_) => confined::stat(&opened, name).map_err(failed)?,
-                            Err(_) => None,
-                        };
-                        let kept = before.and_then(|before| before.get(name)).filter(|kept| {
-                            kept.digest == *digest
-                                && there.is_some_and(|stat| {
-                                    confined::is_file(&stat, mode.bits().into())
-                                        && confined::stamp(&stat) == kept.stamp
-                                        && owner.is_none_or(|owner| stat.st_uid == owner)
-                                })
-                        });
-                        if let Some(kept) = kept {
-                            updated.kept += 1;
-                            files.insert(name.to_vec(), *kept);
-                            continue;
-                        }
-                        if there.is_some() {
-                            trash.take(opened.as_fd(), name).map_err(failed)?;
-                        }
-                        wanted.entry(*digest).or_default().push(FilePlace { directory, entry: at });
-                    }
-                }
-            }
-            if !files.is_empty() {
-                state.0.insert(place.path.clone(), files);
-            }
             way.push(opened);
         }
         Ok(())

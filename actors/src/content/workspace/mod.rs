@@ -31,7 +31,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `update` | [`Workspace`]: its directory and its state |
-//! | `laying` | [`Laying`]: finds the differences and corrects them as blobs arrive |
+//! | `laying` | [`Laying`]: corrects the differences as blobs arrive |
+//! | `differences` | finds them, for one directory |
 //! | `recheck` | finds damage that stamps do not show |
 //! | `shelf` | [`FoundWorkspace`]: all workspaces of a peer, seen from outside |
 //! | `verify` | [`verify_workspaces`] |
@@ -40,6 +41,7 @@
 //! | `error` | [`WorkspaceError`] |
 
 mod confined;
+mod differences;
 mod error;
 mod laying;
 mod recheck;
