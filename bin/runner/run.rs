@@ -346,7 +346,7 @@ fn reporters(
     reporters.extend(reporters::of_special_runs(settings, special, tree.repeats(), context, files));
     reporters.extend(reporters::of_test262(settings, tree, root, conformance, files)?);
     reporters.extend(run.left_out.take());
-    reporters.extend(run.warm.take().map(|warming| Box::new(WarmWatch::new(warming)) as _));
+    reporters.extend(run.warm.take().map(|warming| Box::new(WarmWatch(warming)) as _));
     reporters.extend(reporters::of_github(settings, control, context, files));
     // Nothing is printed after the summary but errors of files.
     reporters.push(reporters::of_ending(settings, tree.repeats(), cases(), run.rerun.clone()));

@@ -5,31 +5,20 @@ use flotilla_messages::{Event, EventKind, Warmth};
 use flotilla_suites::Warming;
 
 /// The reporter that does so.
-pub struct WarmWatch {
-    warming: Warming,
-    is_refuted: bool,
-}
-
-impl WarmWatch {
-    /// Creates the reporter for a run with these settings.
-    pub fn new(warming: Warming) -> Self {
-        Self { warming, is_refuted: false }
-    }
-}
+pub struct WarmWatch(pub Warming);
 
 impl Reporter for WarmWatch {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind
             && report.attempts().any(|attempt| attempt.has_warmth(Warmth::Refuted))
         {
-            self.warming.end();
-            self.is_refuted = true;
+            self.0.end();
         }
         if let EventKind::RunFinished(end) = &event.kind
             && end.summary.counts.warm == 0
             // The summary explains these.
             && end.summary.stopped.is_none()
-            && !self.is_refuted
+            && !self.0.has_ended()
         {
             notice!(
                 "runner: warning: --warm has saved nothing: no verdict is from a warm engine \

@@ -6,6 +6,7 @@
 //! | `cause` | where a flag or a skip comes from |
 //! | `error` | errors that can occur before any test runs |
 //! | `facts` | what `--filter` asks about tests that the tree does not know |
+//! | `parallel` | work on several threads, with the results in order |
 //! | `place` | directories whose files become arguments |
 //! | `search_path` | lookup of programs in PATH |
 //! | `shard` | shards of all tests |
@@ -17,6 +18,7 @@ pub mod facts;
 pub mod for_tests;
 pub mod node_options;
 pub mod options;
+pub mod parallel;
 pub mod place;
 pub mod search_path;
 pub mod shard;

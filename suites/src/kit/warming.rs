@@ -25,7 +25,8 @@ impl Warming {
         self.ended.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn has_ended(&self) -> bool {
+    /// Whether [`end`](Self::end) was called, on this or on a clone.
+    pub fn has_ended(&self) -> bool {
         self.ended.load(Ordering::Relaxed)
     }
 

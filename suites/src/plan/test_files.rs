@@ -1,10 +1,9 @@
 //! The selected tests before variants: a compact table in the order they start.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use crate::expectations::Outcomes;
 use crate::kind::{TestKey, TestRef};
 use crate::kit::error::ReadError;
+use crate::kit::parallel::map_in_parallel;
 use crate::plan::narrow::Narrowing;
 use crate::plan::suite::Suite;
 
@@ -71,7 +70,7 @@ impl TestFiles {
             let excluding = vec![false; narrowing.exclusions.len()];
             Self { matched: vec![false; selectors], excluding, ..Self::default() }
         };
-        let parts = map_suites(suites, |index, suite| {
+        let parts = map_in_parallel(suites, WALKERS, |index, suite| {
             let mut part = empty();
             part.find_in(suite, u16::try_from(index).unwrap_or(u16::MAX), narrowing);
             part
@@ -165,27 +164,4 @@ impl TestFiles {
     pub fn excludes(&self, exclusion: usize) -> bool {
         self.excluding.get(exclusion).copied().unwrap_or_default()
     }
-}
-
-/// Calls `each` with every suite and its index, on up to [`WALKERS`] threads. Returns the results in the order of the suites.
-fn map_suites<T: Send>(suites: &[Suite], each: impl Fn(usize, &Suite) -> T + Sync) -> Vec<T> {
-    let next = AtomicUsize::new(0);
-    let take = || {
-        let index = next.fetch_add(1, Ordering::Relaxed);
-        Some((index, each(index, suites.get(index)?)))
-    };
-    let work = || std::iter::from_fn(take).collect::<Vec<_>>();
-    let mut all = std::thread::scope(|scope| {
-        // This thread does the work of those that cannot be started.
-        let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, work).ok();
-        let others: Vec<_> = (1..WALKERS.min(suites.len())).filter_map(spawn).collect();
-        let mut all = work();
-        for other in others {
-            // Going on would make the run smaller.
-            all.extend(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        }
-        all
-    });
-    all.sort_unstable_by_key(|(index, _)| *index);
-    all.into_iter().map(|(_, result)| result).collect()
 }

@@ -12,19 +12,21 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::{Negative, Phase};
 
 use super::frontmatter::Frontmatter;
+use crate::kit::parallel::map_in_parallel;
 use crate::syntax::read::{read, regular};
 
 /// Fewer tests are read sooner than the file.
 const FEWEST: usize = 256;
 /// More than there are processors: on a cold disk, most threads wait.
 const THREADS: usize = 12;
+/// The number of tests that a thread takes at a time.
+const AT_A_TIME: usize = 64;
 /// The minimum age of a change in seconds, not counting the current one.
 const SETTLED: i64 = 2;
 /// Separates the items of a list.
@@ -49,13 +51,18 @@ impl ReadAhead {
         let text = file.as_deref().and_then(load).unwrap_or_default();
         let mut all = Self { lines: HashMap::with_capacity(names.len()), text: String::new() };
         all.extend(text);
-        let outdated = in_parallel(names, |name| {
+        let new_line = |name: &str| {
             let known = all.line(name);
             match facts(&dir.join([name, ".js"].concat()), known, texts) {
                 Some(Cow::Borrowed(_)) => None,
                 // An empty line is not decoded.
                 found => Some([name, "\t", &found.unwrap_or_default(), "\n"].concat()),
             }
+        };
+        let chunks: Vec<_> = names.chunks(AT_A_TIME).collect();
+        let outdated = map_in_parallel(&chunks, THREADS, |_, names| {
+            let fit_in_a_line = names.iter().filter(|name| !name.bytes().any(|byte| byte < b' '));
+            fit_in_a_line.filter_map(|name| new_line(name)).collect::<String>()
         });
         let before = all.text.len();
         all.extend(outdated.concat());
@@ -91,25 +98,6 @@ impl ReadAhead {
     pub fn get(&self, name: &str) -> Option<(Frontmatter, &str)> {
         decode(self.line(name)?.split_once('\t')?.1)
     }
-}
-
-fn in_parallel<T: Send>(names: &[&str], each: impl Fn(&str) -> Option<T> + Sync) -> Vec<T> {
-    let (chunks, all) = (Mutex::new(names.chunks(64)), Mutex::new(Vec::with_capacity(names.len())));
-    let next = || chunks.lock().ok()?.next();
-    let work = || {
-        let own: Vec<T> = std::iter::from_fn(next)
-            .flatten()
-            .filter(|name| !name.bytes().any(|byte| byte < b' '))
-            .filter_map(|name| each(name))
-            .collect();
-        all.lock().map(|mut all| all.extend(own)).is_ok()
-    };
-    std::thread::scope(|scope| {
-        // This thread does the work of those that cannot be started.
-        (1..THREADS).for_each(|_| drop(std::thread::Builder::new().spawn_scoped(scope, work)));
-        work();
-    });
-    all.into_inner().unwrap_or_default()
 }
 
 fn hash(value: impl Hash) -> u64 {
