@@ -172,6 +172,8 @@ fn revoking_a_machine_by_name_tells_both_sides_what_has_changed() {
     }
     alpha.until_sees("gamma can be used through beta", gamma, usable);
     gamma.until_sees("and the other way", alpha, usable);
+    // Gamma may have refused beta before it approved it, which `pair` would report as well.
+    beta.until_sees("beta knows of gamma's trust", gamma, usable);
     failed(alpha.command(&["approve", "gamma"]).output().unwrap(), 1, &["any machine can call itself gamma"]);
     let said = alpha.done(&["revoke", "beta"]);
     assert!(said.starts_with(&format!("revoked: {} (beta)\n", beta.machine.name())), "{said}");
@@ -181,7 +183,7 @@ fn revoking_a_machine_by_name_tells_both_sides_what_has_changed() {
         peer["reason"] == "no longer trusts this machine" && peer["trusts_me"] == false
     });
     let mut person = Person::types(beta, &["pair"]);
-    let said = ["does not trust this machine: ", "Already paired"];
+    let said = ["not trust this machine: ", "Already paired"];
     until("it is told", || said.iter().any(|text| person.screen().contains(text)));
     // Any of its addresses will do.
     assert!(person.screen().contains("does not trust this machine: alpha ("), "{}", person.screen());
