@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use flotilla_actors::content::inputs::{Packs, Tree};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::inputs::Digest;
+use flotilla_messages::inputs::{Digest, PackPart, Packer};
+use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 
@@ -216,4 +217,46 @@ async fn a_client_is_not_asked_for_blobs() {
     early.say(WorkMessage::Elsewhere { blobs: vec![shipped.2], holder, ticket });
     assert!(early.refusal().await.contains("not requested"));
     cluster.end().await;
+}
+
+#[actix_rt::test]
+async fn a_peer_with_an_empty_store_requests_large_files_before_the_small_ones_have_come() {
+    let cluster = three(false).await;
+    let (files, tree, large) = files();
+    let mut client = connect(&cluster, PEER).await;
+    client.turn().await;
+    client.say_packet(&WorkPacket { offers_all: true, ..client.packet(&files, tree.root) });
+    assert_eq!(client.message().await, WorkMessage::WantAll);
+    let send = |client: &Client, blobs| {
+        let mut packs = Packs::new(&tree, blobs).unwrap();
+        packs.packer().omit_digests();
+        packs.for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
+    };
+    let mut directories = tree.all_small();
+    let small = directories.pop().unwrap();
+    directories.into_iter().for_each(|level| send(&client, level));
+    assert_eq!(client.message().await, WorkMessage::Want(vec![large]));
+    send(&client, vec![large]);
+    send(&client, small);
+    assert!(matches!(client.message().await, WorkMessage::Ready { .. }));
+    client.say(WorkMessage::Assign(vec![lease(1, "look")]));
+    let endings = client.endings(1).await;
+    assert!(format!("{endings:?}").contains("outcome: Pass"), "{endings:?}");
+    client.done().await;
+}
+
+#[actix_rt::test]
+async fn other_bytes_without_a_digest_are_not_taken_for_a_blob() {
+    let cluster = three(false).await;
+    let (files, tree, _) = files();
+    let mut client = connect(&cluster, PEER).await;
+    client.turn().await;
+    client.say_packet(&client.packet(&files, tree.root));
+    assert_eq!(client.message().await, WorkMessage::Want(vec![tree.root]));
+    let mut packer = Packer::new().unwrap();
+    packer.omit_digests();
+    packer.add(PackPart { digest: tree.root, total: 5, offset: 0, bytes: b"other" }).unwrap();
+    client.say(WorkMessage::Pack(packer.finish().unwrap()));
+    let WorkMessage::Refused { reason } = client.message().await else { panic!("not refused") };
+    assert!(reason.contains(&format!("{}, which was not requested", Digest::of(b"other"))), "{reason}");
 }

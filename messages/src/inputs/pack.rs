@@ -1,12 +1,15 @@
 //! Several small blobs, or a chunk of a large one, in one message.
 //!
 //! ```text
-//! data of a pack = zstd, level 1 of: part ...
+//! data of a pack = zstd of: part ...
 //! part: digest of the whole blob 32 | its size u64 | where the piece begins u64 | length u32 | bytes
 //! ```
 //!
 //! One message per blob would make small files three times as large, since compression could not exploit what they
 //! have in common. Only this file uses `zstd`. Numbers are big-endian.
+//!
+//! A whole blob may have zeros instead of its digest. The receiver hashes it anyway, and digests do not compress: they
+//! are a tenth of a pack of tests.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,8 +26,23 @@ pub const LARGEST_PACK: usize = 1 << 20;
 
 /// The bytes that a part takes in an unpacked pack besides its own.
 pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
-/// On tests, 8 % smaller than level 1 for a fifth more time. The next levels take three times as long.
-const ZSTD_LEVEL: i32 = 3;
+/// Stands for the digest of a whole blob that the receiver computes.
+const OMITTED: Digest = Digest([0; Digest::SIZE]);
+
+/// How hard a pack is compressed. The value is the level of zstd; the figures are those of V8's tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effort {
+    /// For a network that is quicker than compression: a third larger than `Low`, and a quarter quicker at both ends.
+    Least = -3,
+    /// About 2 ms for a full pack.
+    Low = 1,
+    /// 8 % smaller than `Low`, for a quarter more time.
+    Medium = 3,
+    /// 15 % smaller than `Low`, for two and a half times as much time.
+    High = 5,
+    /// 19 % smaller than `Low`, for four times as much time. Higher levels gain little more.
+    Most = 6,
+}
 
 /// Several parts in one message.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,7 +113,7 @@ impl From<Ended> for PackError {
 }
 
 impl Pack {
-    /// The parts of the pack. Their bytes are not verified, which requires a whole blob.
+    /// The parts of the pack. Omitted digests are computed; [stated](Unpacked::states_digests) ones are not verified.
     ///
     /// # Errors
     /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than [`LARGEST_PACK`] is
@@ -115,20 +133,26 @@ impl Pack {
         let mut parts = Vec::new();
         let mut seen = BTreeSet::new();
         let mut reader = Reader::new(&body);
+        let mut states_digests = false;
         while reader.left() > 0 {
-            let digest = Digest(reader.array()?);
+            let mut digest = Digest(reader.array()?);
             let total = reader.u64()?;
             let offset = reader.u64()?;
             let length = reader.u32()? as usize;
             let start = body.len() - reader.left();
             let part = PackPart { digest, total, offset, bytes: reader.take(length)? };
             part.check()?;
+            if digest == OMITTED && part.is_whole() {
+                digest = Digest::of(part.bytes);
+            } else {
+                states_digests = true;
+            }
             if !seen.insert(digest) {
                 return Err(PackError::Twice(digest));
             }
             parts.push(PartRange { digest, total, offset, range: start..start + length });
         }
-        Ok(Unpacked { body, parts })
+        Ok(Unpacked { body, parts, states_digests })
     }
 }
 
@@ -142,6 +166,11 @@ impl PackPart<'_> {
     /// Whether this part completes the blob.
     pub fn is_last(&self) -> bool {
         self.offset.checked_add(self.bytes.len() as u64) == Some(self.total)
+    }
+
+    /// Whether this part is all of the blob.
+    pub fn is_whole(&self) -> bool {
+        self.offset == 0 && self.is_last()
     }
 
     fn check(&self) -> Result<(), PackError> {
@@ -164,6 +193,7 @@ impl fmt::Debug for PackPart<'_> {
 pub struct Unpacked {
     body: Vec<u8>,
     parts: Vec<PartRange>,
+    states_digests: bool,
 }
 
 /// A part, with the range of its bytes in the body.
@@ -176,6 +206,11 @@ struct PartRange {
 }
 
 impl Unpacked {
+    /// Whether the digest of any part is the sender's claim. If not, all parts are whole and match their digests.
+    pub fn states_digests(&self) -> bool {
+        self.states_digests
+    }
+
     /// The part with this index.
     pub fn part(&self, place: usize) -> Option<PackPart<'_>> {
         let PartRange { digest, total, offset, range } = self.parts.get(place)?;
@@ -205,16 +240,31 @@ pub struct Packer {
     body: Vec<u8>,
     seen: BTreeSet<Digest>,
     compressor: zstd::bulk::Compressor<'static>,
+    effort: Effort,
+    omits_digests: bool,
 }
 
 impl Packer {
-    /// A packer with an empty pack.
+    /// A packer with an empty pack, of [`Effort::Medium`], that states all digests.
     ///
     /// # Errors
     /// [`PackError::Zstd`] when there is not enough memory for the compressor.
     pub fn new() -> Result<Self, PackError> {
-        let compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(PackError::Zstd)?;
-        Ok(Self { body: Vec::new(), seen: BTreeSet::new(), compressor })
+        let effort = Effort::Medium;
+        let compressor = zstd::bulk::Compressor::new(effort as i32).map_err(PackError::Zstd)?;
+        Ok(Self { body: Vec::new(), seen: BTreeSet::new(), compressor, effort, omits_digests: false })
+    }
+
+    /// Omits the digests of whole blobs from now on. The receiver must have [`OMITTED_DIGESTS_VERSION`].
+    ///
+    /// [`OMITTED_DIGESTS_VERSION`]: crate::wire::OMITTED_DIGESTS_VERSION
+    pub fn omit_digests(&mut self) {
+        self.omits_digests = true;
+    }
+
+    /// Sets the effort for this pack and later ones.
+    pub fn set_effort(&mut self, effort: Effort) {
+        self.effort = effort;
     }
 
     /// Whether nothing has been added since the last pack.
@@ -241,7 +291,8 @@ impl Packer {
         if !self.seen.insert(part.digest) {
             return Err(PackError::Twice(part.digest));
         }
-        self.body.extend_from_slice(&part.digest.0);
+        let stated = if self.omits_digests && part.is_whole() { OMITTED } else { part.digest };
+        self.body.extend_from_slice(&stated.0);
         self.body.extend_from_slice(&part.total.to_be_bytes());
         self.body.extend_from_slice(&part.offset.to_be_bytes());
         // Below LARGEST_PACK.
@@ -258,6 +309,7 @@ impl Packer {
         if self.body.is_empty() {
             return Err(PackError::Empty);
         }
+        self.compressor.set_compression_level(self.effort as i32).map_err(PackError::Zstd)?;
         let data = self.compressor.compress(&self.body).map_err(PackError::Zstd)?;
         // At most LARGEST_PACK.
         let unpacked = self.body.len() as u32;
@@ -292,8 +344,40 @@ mod tests {
 
     /// A correctly compressed pack with any body.
     fn raw(body: &[u8]) -> Pack {
-        let data = zstd::bulk::compress(body, ZSTD_LEVEL).unwrap();
+        let data = zstd::bulk::compress(body, 1).unwrap();
         Pack { unpacked: body.len() as u32, data }
+    }
+
+    #[test]
+    fn digests_of_whole_blobs_can_be_left_to_the_receiver() {
+        let texts: Vec<String> = (0..100).map(|number| format!("print({number});")).collect();
+        let mut parts: Vec<_> = texts.iter().map(|text| whole(text.as_bytes())).collect();
+        let omitting = |parts: &[PackPart<'_>]| {
+            let mut packer = Packer::new().unwrap();
+            packer.omit_digests();
+            parts.iter().for_each(|part| packer.add(*part).unwrap());
+            packer.finish().unwrap()
+        };
+        assert!(omitting(&parts).data.len() + 90 * Digest::SIZE < pack(&parts).data.len());
+        assert!(pack(&parts).unpack().unwrap().states_digests());
+        for has_piece in [false, true] {
+            parts.extend(has_piece.then_some(PackPart { total: 9, ..whole(b"piece") }));
+            let unpacked = omitting(&parts).unpack().unwrap();
+            assert_eq!((unpacked.parts().collect(), unpacked.states_digests()), (parts.clone(), has_piece));
+        }
+        let twice = [&header(OMITTED, 1, 0, 1)[..], b"x"].concat().repeat(2);
+        assert!(matches!(raw(&twice).unpack(), Err(PackError::Twice(_))));
+    }
+
+    #[test]
+    fn more_effort_makes_smaller_packs() {
+        let mut packer = Packer::new().unwrap();
+        let [high, low] = [Effort::High, Effort::Low].map(|effort| {
+            packer.set_effort(effort);
+            packer.add(whole(include_bytes!("pack.rs"))).unwrap();
+            packer.finish().unwrap().data.len()
+        });
+        assert!(high < low, "{high} {low}");
     }
 
     fn header(digest: Digest, total: u64, offset: u64, length: u32) -> Vec<u8> {

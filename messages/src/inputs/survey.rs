@@ -103,7 +103,7 @@ pub fn survey<E: From<SurveyError>>(
     let mut known: BTreeMap<Digest, Option<Arc<Directory>>> = BTreeMap::new();
     let mut missing = BTreeSet::new();
     let mut found = Survey::default();
-    let mut paths = 0;
+    let (mut paths, mut files) = (0, Vec::new());
     let mut ahead = vec![(Vec::new(), 0, root)];
     while let Some((path, depth, digest)) = ahead.pop() {
         let directory = match known.get(&digest) {
@@ -135,9 +135,7 @@ pub fn survey<E: From<SurveyError>>(
                 EntryKind::File { digest, size, .. } => {
                     found.bytes = found.bytes.saturating_add(*size);
                     within("bytes", found.bytes, limits.bytes)?;
-                    if found.files.insert(*digest, *size).is_some_and(|other| other != *size) {
-                        return Err(SurveyError::TwoSizes(*digest).into());
-                    }
+                    files.push((*digest, *size));
                 }
                 EntryKind::Directory { digest } => {
                     within("levels of directories", depth as u64 + 1, limits.depth as u64)?;
@@ -153,6 +151,13 @@ pub fn survey<E: From<SurveyError>>(
         }
         found.directories.push(SurveyedDirectory { path, depth, digest, directory });
     }
+    // Far quicker than to insert them into the map one by one.
+    files.sort_unstable();
+    files.dedup();
+    if let Some([(digest, _), _]) = files.windows(2).find(|two| two[0].0 == two[1].0) {
+        return Err(SurveyError::TwoSizes(*digest).into());
+    }
+    found.files = files.into_iter().collect();
     found.missing = missing.into_iter().collect();
     Ok(found)
 }

@@ -80,7 +80,7 @@ pub enum WorkMessage {
     Want(Vec<Digest>),
     /// Peer to client, at most once and before any `Want`, if the packet [offers](crate::packet::WorkPacket::offers_all)
     /// it: the store is empty. The client sends the directories level by level, and then all files below [`LARGE_BLOB`],
-    /// each blob once. Each level, and the files, begin a new pack.
+    /// each blob once. Each level, and the files, begin a new pack. `Want` for the large files may follow at any time.
     WantAll,
     /// Client to peer: some of the wanted blobs.
     Pack(Pack),

@@ -3,7 +3,7 @@
 //! A [`Unit`] is one file: a large blob, or a pack of small ones. Blobs in one file are evicted together. A pack stays
 //! while any of its blobs is pinned or was used recently.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flotilla_messages::inputs::Digest;
 
@@ -35,11 +35,11 @@ pub(super) struct BlobLedger {
     limit: u64,
     held: BTreeMap<Unit, HeldUnit>,
     /// The place of each blob.
-    homes: BTreeMap<Digest, BlobPlace>,
+    homes: HashMap<Digest, BlobPlace>,
     /// All units that are held and not pinned, the least recently used first.
     evictable: BTreeSet<(i64, Unit)>,
     /// The number of pins on each digest, whether it is held or not.
-    pinned: BTreeMap<Digest, u32>,
+    pinned: HashMap<Digest, u32>,
     pins: BTreeMap<PinId, Vec<Digest>>,
     next_pin: u64,
     /// The room taken by units that are held, in bytes on disk.
@@ -78,9 +78,9 @@ impl BlobLedger {
         Self {
             limit,
             held: BTreeMap::new(),
-            homes: BTreeMap::new(),
+            homes: HashMap::new(),
             evictable: BTreeSet::new(),
-            pinned: BTreeMap::new(),
+            pinned: HashMap::new(),
             pins: BTreeMap::new(),
             next_pin: 0,
             taken: 0,
@@ -436,7 +436,7 @@ mod tests {
                 prop_assert_eq!(ledger.evictable_room, evictable_room);
                 let homes: BTreeMap<_, _> = ledger.held.iter()
                     .flat_map(|(unit, held)| held.blobs.iter().map(|digest| (*digest, *unit))).collect();
-                prop_assert!(ledger.homes.iter().map(|(digest, home)| (*digest, home.unit)).eq(homes));
+                prop_assert_eq!(BTreeMap::from_iter(ledger.homes.iter().map(|(digest, home)| (*digest, home.unit))), homes);
             }
         }
     }

@@ -40,7 +40,7 @@ pub struct Body {
 impl Body {
     /// Creates the body from the blobs that are complete in a pack. The pack must have been verified.
     fn new(unpacked: Unpacked) -> Self {
-        let whole = unpacked.parts().enumerate().filter(|(_, part)| part.offset == 0 && part.is_last());
+        let whole = unpacked.parts().enumerate().filter(|(_, part)| part.is_whole());
         let places = whole.map(|(place, part)| (part.digest, place)).collect();
         Self { unpacked, places }
     }

@@ -1,20 +1,20 @@
 //! One file: its metadata, and the digest of its content.
 
-use std::fs::{File, Metadata, OpenOptions};
+use std::fs::{File, Metadata};
 use std::io::{self, Read};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::fd::BorrowedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Arc;
 
 use flotilla_messages::inputs::{Digest, Hasher};
-use rustix::fs::OFlags;
+use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
 
 use super::error::ScanError;
 
 /// The number of attempts to read a file that changes while it is read.
 const ATTEMPTS: usize = 3;
 /// The number of bytes to read at a time.
-const BUFFER: usize = 128 << 10;
+pub(super) const BUFFER: usize = 128 << 10;
 /// The maximum size in bytes of files whose content is kept.
 pub(super) const SMALL: u64 = 64 << 10;
 
@@ -33,8 +33,6 @@ pub(super) struct Stat {
 
 impl Stat {
     pub(super) fn of(meta: &Metadata) -> Self {
-        let nanoseconds =
-            |seconds: i64, rest: i64| seconds.saturating_mul(1_000_000_000).saturating_add(rest);
         Self {
             dev: meta.dev(),
             ino: meta.ino(),
@@ -44,12 +42,55 @@ impl Stat {
             mode: meta.mode(),
         }
     }
+
+    /// Returns `None` if it is no regular file.
+    #[allow(clippy::unnecessary_cast, reason = "the types of these fields differ between architectures")]
+    fn of_regular(stat: &rustix::fs::Stat) -> Option<Self> {
+        (FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile).then(|| Self {
+            dev: stat.st_dev as u64,
+            ino: stat.st_ino as u64,
+            size: stat.st_size as u64,
+            mtime: nanoseconds(stat.st_mtime as i64, stat.st_mtime_nsec as i64),
+            ctime: nanoseconds(stat.st_ctime as i64, stat.st_ctime_nsec as i64),
+            mode: stat.st_mode as u32,
+        })
+    }
+}
+
+fn nanoseconds(seconds: i64, rest: i64) -> i64 {
+    seconds.saturating_mul(1_000_000_000).saturating_add(rest)
+}
+
+/// Where a file is. In an open directory, the kernel need not walk the whole path again for each file.
+#[derive(Clone, Copy)]
+pub(super) struct Location<'a> {
+    pub directory: BorrowedFd<'a>,
+    /// The path from that directory.
+    pub name: &'a Path,
+    /// The whole path, for errors.
+    pub path: &'a Path,
+}
+
+impl<'a> Location<'a> {
+    pub(super) fn of(path: &'a Path) -> Self {
+        Self { directory: CWD, name: path, path }
+    }
+
+    /// Returns the metadata if it is a regular file. A link is not followed.
+    pub(super) fn stat(self) -> io::Result<Option<Stat>> {
+        Ok(Stat::of_regular(&rustix::fs::statat(self.directory, self.name, AtFlags::SYMLINK_NOFOLLOW)?))
+    }
+
+    fn open(self) -> io::Result<File> {
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
+        Ok(rustix::io::retry_on_intr(|| rustix::fs::openat(self.directory, self.name, flags, Mode::empty()))?
+            .into())
+    }
 }
 
 /// Opens a file without following a link, and without waiting for the writer of a pipe.
 pub(super) fn open(path: &Path) -> io::Result<File> {
-    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
-    OpenOptions::new().read(true).custom_flags(flags.bits().cast_signed()).open(path)
+    Location::of(path).open()
 }
 
 /// A file that was read.
@@ -58,52 +99,52 @@ pub(super) struct Content {
     pub(super) digest: Digest,
     /// The file's metadata, which did not change while it was read.
     pub(super) stat: Stat,
-    /// The content, if it is small.
-    pub(super) content: Option<Arc<[u8]>>,
+    /// Whether the file is small, and the buffer begins with all of it.
+    pub(super) is_in_buffer: bool,
 }
 
-/// Reads a file and computes its digest.
-pub(super) fn digest(path: &Path) -> Result<Content, ScanError> {
-    digest_watched(path, || {})
+/// Reads a file through a buffer of [`BUFFER`] bytes, and computes its digest.
+pub(super) fn digest(location: Location<'_>, buffer: &mut [u8]) -> Result<Content, ScanError> {
+    digest_watched(location, buffer, || {})
 }
 
 /// Reads a file and computes its digest; calls `watch` after every read.
-fn digest_watched(path: &Path, mut watch: impl FnMut()) -> Result<Content, ScanError> {
-    let mut buffer = Vec::new();
+fn digest_watched(
+    location: Location<'_>,
+    buffer: &mut [u8],
+    mut watch: impl FnMut(),
+) -> Result<Content, ScanError> {
+    let path = location.path;
     let mut attempt = || -> io::Result<Option<Content>> {
-        let mut file = open(path)?;
-        let meta = file.metadata()?;
-        if !meta.is_file() {
-            return Ok(None);
-        }
-        let before = Stat::of(&meta);
-        // One byte more than the file's size, so that a file that fits takes two calls.
-        buffer.resize(BUFFER.min(usize::try_from(before.size).unwrap_or(BUFFER).saturating_add(1)), 0);
+        let mut file = location.open()?;
+        let Some(before) = Stat::of_regular(&rustix::fs::fstat(&file)?) else { return Ok(None) };
         let mut hasher = Hasher::new();
-        let mut size = 0;
+        let (mut size, mut last) = (0, 0);
         loop {
-            match file.read(&mut buffer) {
+            let count = match file.read(buffer) {
                 Ok(0) => break,
-                Ok(count) => {
-                    hasher.update(&buffer[..count]);
-                    size += count as u64;
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                count => count?,
+            };
+            hasher.update(&buffer[..count]);
+            size += count as u64;
+            last = count;
             watch();
             // A writer appends to the file faster than it is read.
             if size > before.size {
                 return Ok(None);
             }
+            if size == before.size && count < buffer.len() {
+                break;
+            }
         }
-        let after = Stat::of(&file.metadata()?);
-        let small = before.size <= SMALL && before.size < buffer.len() as u64;
-        Ok((size == before.size && before == after).then(|| Content {
+        let after = Stat::of_regular(&rustix::fs::fstat(&file)?);
+        // Some file systems return less than was asked for: the buffer then has only the last piece.
+        let is_in_buffer = size <= SMALL && last as u64 == size;
+        Ok((size == before.size && Some(before) == after).then(|| Content {
             digest: hasher.digest(),
             stat: before,
-            // The content came with one call: the second one found the end.
-            content: small.then(|| buffer[..size as usize].into()),
+            is_in_buffer,
         }))
     };
     for _ in 0..ATTEMPTS {
@@ -130,7 +171,7 @@ mod tests {
             fs::write(&path, vec![b'x'; 3 * BUFFER]).unwrap();
             let mut left = changes;
             let mut reads = 0;
-            let result = digest_watched(&path, || {
+            let result = digest_watched(Location::of(&path), &mut vec![0; BUFFER], || {
                 reads += 1;
                 // Once per attempt: the fourth read of each attempt finds more than was there.
                 if left > 0 && reads % 4 == 1 {
@@ -163,7 +204,7 @@ mod tests {
         for shrink in [true, false] {
             fs::write(&path, vec![b'x'; 2 * BUFFER]).unwrap();
             let mut changed = false;
-            let Content { digest, .. } = digest_watched(&path, || {
+            let Content { digest, .. } = digest_watched(Location::of(&path), &mut vec![0; BUFFER], || {
                 if !changed {
                     changed = true;
                     // Repeat until the metadata differs: the steps of file times are milliseconds long.

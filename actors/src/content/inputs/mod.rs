@@ -5,6 +5,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `scan` | [`scan()`]: the files of a [`Selection`] as a [`Tree`] |
+//! | `walk` | lists directories and reads their files, on all cores |
 //! | `file` | the digest of one file, and whether the file changed meanwhile |
 //! | `link` | the target that a symbolic link has in the tree |
 //! | `tree` | [`Tree`], and how its directories are made from places |
@@ -24,12 +25,14 @@ mod stat_cache;
 mod tests;
 mod tree;
 mod unsent;
+mod walk;
 mod watched;
 
 pub use error::{ScanError, SendError};
 pub use packs::Packs;
-pub use scan::{LEFT_OUT, Placed, Selection, scan};
+pub use scan::{Placed, Selection, scan};
 pub use stat_cache::{SaveError, StatCache};
 pub use tree::{Counts, Source, Tree};
 pub use unsent::UnsentInputs;
+pub use walk::LEFT_OUT;
 pub use watched::{ScannedFile, WatchedFile};

@@ -1,6 +1,5 @@
 //! The blobs that a peer lacks, pack by pack.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -52,16 +51,23 @@ impl<'a> Packs<'a> {
     /// [`SendError::NotInTree`] if a blob is not in the tree, since a peer gets only what it was offered;
     /// [`SendError::Pack`] if no packer can be created.
     pub fn new(tree: &'a Tree, asked: impl IntoIterator<Item = Digest>) -> Result<Self, SendError> {
-        let mut order = BTreeSet::new();
+        let mut order = Vec::new();
         for digest in asked {
             let place = tree.files.get(&digest).map(|source| source.order);
             if place.is_none() && !tree.directories.contains_key(&digest) {
                 return Err(SendError::NotInTree(digest));
             }
-            order.insert((place, digest));
+            order.push((place, digest));
         }
+        order.sort_unstable();
+        order.dedup();
         let order: Vec<_> = order.into_iter().map(|(_, digest)| digest).collect();
         Ok(Self { tree, ahead: order.into_iter(), begun: None, packer: Packer::new()? })
+    }
+
+    /// Returns the packer, to change how the next packs are made.
+    pub fn packer(&mut self) -> &mut Packer {
+        &mut self.packer
     }
 
     /// Returns the number of blobs of which nothing has been packed.

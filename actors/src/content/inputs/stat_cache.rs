@@ -67,8 +67,8 @@ impl StatCache {
         if !self.changed {
             return Ok(());
         }
-        let body: Vec<u8> = self.records.iter().flat_map(write).collect();
-        sealed::write(&self.path, &MAGIC, &body)
+        let body: Vec<_> = self.records.iter().map(write).collect();
+        sealed::write(&self.path, &MAGIC, body.as_flattened())
             .map_err(|source| SaveError { path: self.path.clone(), source })?;
         self.changed = false;
         Ok(())
@@ -101,8 +101,8 @@ impl StatCache {
         let today = today();
         // A stable sort: of two entries of one file, the new one comes first.
         let mut all = found;
-        all.append(&mut self.records.clone());
-        all.sort_by_key(StatRecord::key);
+        all.extend_from_slice(&self.records);
+        all.sort_by_cached_key(StatRecord::key);
         all.dedup_by_key(|record| record.key());
         all.retain(|record| record.day.saturating_add(KEPT_DAYS) >= today);
         self.changed |= all != self.records;
@@ -134,13 +134,13 @@ fn write(record: &StatRecord) -> [u8; RECORD] {
     let Stat { dev, ino, size, mtime, ctime, mode } = record.stat;
     let mut bytes = [0; RECORD];
     let numbers = [dev, ino, size, mtime.cast_unsigned(), ctime.cast_unsigned()];
-    let parts = numbers
-        .iter()
-        .flat_map(|number| number.to_be_bytes())
-        .chain(mode.to_be_bytes())
-        .chain(record.day.to_be_bytes())
-        .chain(record.digest.0);
-    bytes.iter_mut().zip(parts).for_each(|(byte, part)| *byte = part);
+    let numbers = numbers.map(u64::to_be_bytes);
+    let mut rest = &mut bytes[..];
+    for part in [numbers.as_flattened(), &mode.to_be_bytes(), &record.day.to_be_bytes(), &record.digest.0] {
+        let (start, after) = rest.split_at_mut(part.len());
+        start.copy_from_slice(part);
+        rest = after;
+    }
     bytes
 }
 

@@ -308,3 +308,17 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
     let stranger = Digest::of(b"something else");
     assert!(matches!(Packs::new(&tree, [stranger]), Err(SendError::NotInTree(digest)) if digest == stranger));
 }
+
+#[test]
+fn files_are_sent_by_directory_and_name_however_many_threads_read_them() {
+    let names: Vec<String> =
+        ["a", "a/b", "c"].iter().flat_map(|dir| (0..600).map(move |n| format!("{dir}/{n:03}"))).collect();
+    let files =
+        Files::new(&names.iter().rev().map(|name| (name.as_str(), name.as_str())).collect::<Vec<_>>());
+    let tree = files.scan(&["c", "a"]).unwrap();
+    let mut sources: Vec<_> = tree.files.values().collect();
+    sources.sort_by_key(|source| source.order);
+    let contents = sources.iter().map(|source| source.content.as_deref().unwrap());
+    assert!(contents.eq(names.iter().map(String::as_bytes)));
+    assert_eq!(lines(&tree).iter().filter(|line| line.starts_with("a/b/")).count(), 1 + 600);
+}

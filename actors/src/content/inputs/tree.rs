@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
 
+use bytes::Bytes;
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
 use flotilla_messages::port::work::LARGE_BLOB;
 
@@ -66,10 +66,10 @@ pub struct Source {
     pub path: PathBuf,
     /// The size of the file in bytes when it was scanned.
     pub size: u64,
-    /// The position among all files in the order of the scan, from 1.
+    /// The position among all files by directory and name, from 1.
     pub order: u32,
     /// The content, if the file is small and had to be read: it need not be read again to be sent.
-    pub content: Option<Arc<[u8]>>,
+    pub content: Option<Bytes>,
 }
 
 /// The results of a scan, for display.
@@ -93,24 +93,26 @@ enum Growing {
 }
 
 impl Builder {
-    /// Adds an entry: a file or a link, or a directory if `leaf` is `None`. The same entry may be added twice.
-    pub(super) fn insert(&mut self, place: &Path, leaf: Option<EntryKind>) -> Result<(), ScanError> {
-        let conflict = || ScanError::Conflict(place.to_owned());
-        let mut names = names(place)?;
-        let last = if leaf.is_some() { names.pop() } else { None };
+    /// Adds a directory, with these files and links in it. The same entry may be added twice.
+    pub(super) fn insert(&mut self, place: &Path, leaves: Vec<(Name, EntryKind)>) -> Result<(), ScanError> {
         let mut at = self;
-        for name in names {
+        for name in names(place)? {
             match at.0.entry(name).or_insert_with(|| Growing::Directory(Self::default())) {
                 Growing::Directory(inner) => at = inner,
-                Growing::Leaf(_) => return Err(conflict()),
+                Growing::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
             }
         }
-        let Some(leaf) = leaf else { return Ok(()) };
-        let Some(last) = last else { return Err(ScanError::Outside(place.to_owned())) };
-        match at.0.entry(last).or_insert_with(|| Growing::Leaf(leaf.clone())) {
-            Growing::Leaf(there) if *there == leaf => Ok(()),
-            _ => Err(conflict()),
+        if at.0.is_empty() {
+            at.0 = leaves.into_iter().map(|(name, leaf)| (name, Growing::Leaf(leaf))).collect();
+            return Ok(());
         }
+        for (name, leaf) in leaves {
+            match at.0.entry(name.clone()).or_insert_with(|| Growing::Leaf(leaf.clone())) {
+                Growing::Leaf(there) if *there == leaf => {}
+                _ => return Err(ScanError::Conflict(place.join(OsStr::from_bytes(name.as_bytes())))),
+            }
+        }
+        Ok(())
     }
 
     /// Returns the digest of the root, and the blobs of all directories.

@@ -8,7 +8,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use flotilla_messages::inputs::Digest;
 
 use super::error::ScanError;
-use super::file::{self, Content, SMALL, Stat};
+use super::file::{self, BUFFER, Content, Location, SMALL, Stat};
 use super::stat_cache::{StatCache, StatRecord};
 use crate::kit::unix_nanos;
 
@@ -135,7 +135,10 @@ impl WatchedFile {
     }
 
     fn read(&self) -> Result<Content, ScanError> {
-        file::digest(&fs::canonicalize(&self.path).map_err(ScanError::io(&self.path))?)
+        file::digest(
+            Location::of(&fs::canonicalize(&self.path).map_err(ScanError::io(&self.path))?),
+            &mut vec![0; BUFFER],
+        )
     }
 
     fn read_if_unwritten(&self) -> Option<Digest> {

@@ -145,8 +145,11 @@ pub(super) fn create(directory: impl AsFd, name: &[u8], mode: RawMode) -> Result
     fs::openat(directory, name, flags, mode).map(File::from)
 }
 
-/// Restores the permission bits of a written file that the umask removed, and returns its stamp.
-pub(super) fn finish(file: &File, mode: RawMode) -> Result<Stamp, Errno> {
+/// Gives a written file to its owner, restores the permission bits that the umask removed, and returns its stamp.
+pub(super) fn finish(file: &File, mode: RawMode, owner: Option<u32>) -> Result<Stamp, Errno> {
+    if let Some(id) = owner {
+        fs::fchown(file, Some(Uid::from_raw(id)), Some(Gid::from_raw(id)))?;
+    }
     let mut stat = fs::fstat(file)?;
     if stat.st_mode & 0o7777 != mode {
         fs::fchmod(file, Mode::from_raw_mode(mode))?;

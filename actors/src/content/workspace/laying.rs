@@ -1,6 +1,6 @@
 //! Compares a workspace with a tree and corrects the differences as the blobs arrive.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -9,7 +9,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flotilla_messages::inputs::{Digest, DirectoryEntry, EntryKind, Survey, SurveyedDirectory, Unpacked};
+use flotilla_messages::inputs::{
+    Digest, DirectoryEntry, EntryKind, PackPart, Survey, SurveyedDirectory, Unpacked,
+};
 use rayon::prelude::*;
 use rustix::io::Errno;
 
@@ -22,7 +24,7 @@ use crate::content::blobs::{BlobStore, Located, PackName};
 use crate::content::damage::{copy_and_digest, digest_of, is_damage};
 
 /// The number of files of one directory that a thread writes at a time.
-const AT_A_TIME: usize = 16;
+const AT_A_TIME: usize = 64;
 
 /// The results of an update.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,7 +50,7 @@ pub struct Laying {
     state: FileTable,
     updated: Updated,
     /// The places of the files that must still be written, by blob.
-    wanted: BTreeMap<Digest, Vec<FilePlace>>,
+    wanted: HashMap<Digest, Vec<FilePlace>>,
     share_blocks: AtomicBool,
     /// The user and group id of files and directories, if not those of this process.
     owner: Option<u32>,
@@ -101,7 +103,7 @@ impl Laying {
             trash,
             state: FileTable::default(),
             updated: Updated::default(),
-            wanted: BTreeMap::new(),
+            wanted: HashMap::new(),
             share_blocks: AtomicBool::new(true),
             owner,
         };
@@ -130,7 +132,7 @@ impl Laying {
     /// # Errors
     /// [`WorkspaceError`] if a file cannot be written.
     pub fn take(&mut self, unpacked: &Unpacked) -> Result<(), WorkspaceError> {
-        let whole = unpacked.parts().filter(|part| part.offset == 0 && part.is_last());
+        let whole = unpacked.parts().filter(PackPart::is_whole);
         self.write_all(whole.map(|part| (part.digest, part.bytes)))
     }
 
@@ -177,6 +179,7 @@ impl Laying {
             }
         }
         if !missing.is_empty() {
+            missing.sort_unstable();
             return Ok(missing);
         }
         for (pack, digests) in packs {
@@ -333,8 +336,7 @@ fn write_file(
     let mode = mode.bits().into();
     let name = entry.name.as_bytes();
     let done = |file: &File| -> io::Result<Written> {
-        confined::give(file, owner)?;
-        let stamp = confined::finish(file, mode)?;
+        let stamp = confined::finish(file, mode, owner)?;
         Ok(Written::Done(KeptFile { digest: job.digest, stamp }))
     };
     let (path, size) = match job.content {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use actix::fut::{ready, wrap_future};
 use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, MessageResult,
-    Recipient, ResponseActFuture,
+    Recipient, ResponseActFuture, SpawnHandle,
 };
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::WorkPacket;
@@ -15,16 +15,16 @@ use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
 use flotilla_messages::{Exit, Fingerprint};
-use tokio::sync::oneshot;
 
 use super::fetch::{Dialler, FetchRequest, Fetcher, StopFetch};
 use super::input_store::InputStore;
+use super::intake::Intake;
 use super::job::{Place, host_setup};
 use super::messages::{FetchEnded, SessionEvent};
 use super::mishaps::Mishaps;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
-use super::store_requests::{CleanUp, Lack, Laid, LayOut, Put, StoreError, SurveyInputs};
+use super::store_requests::{CleanUp, Lack, Laid, LayOut, StoreError, StoredPack, SurveyInputs};
 use super::upkeep::SuspectWorkspace;
 use crate::execution::confine::Confinement;
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseResult};
@@ -87,8 +87,8 @@ pub struct WorkSession {
     packet: Option<Box<WorkPacket>>,
     /// A pack that has arrived and is not yet on its way to the disk.
     arriving: Option<Pack>,
-    /// Completes when the latest pack that was sent to the store is stored.
-    storing: Option<oneshot::Receiver<()>>,
+    /// The way of packs to the store, and the task that moves them; from the first pack on.
+    intake: Option<(Intake, SpawnHandle)>,
     job: Option<JobHost>,
     mishaps: Mishaps,
     /// The suite of the test that started last.
@@ -119,7 +119,7 @@ impl WorkSession {
             handler,
             packet: None,
             arriving: None,
-            storing: None,
+            intake: None,
             job: None,
             mishaps: Mishaps::default(),
             suite: String::new(),
@@ -161,34 +161,32 @@ impl WorkSession {
                 Ok(Ok(Lack::Blobs(missing))) => Input::Surveyed(missing),
                 Ok(Ok(Lack::All)) => Input::LacksAll,
                 Ok(Err(error)) => broken(&error),
-                Err(_) => this.no_inputs(),
+                Err(_) => broken(&StoreError::Stopped),
             };
             this.input(input, context);
         }));
     }
 
-    /// Stores the pack that has just arrived, if any. The returned future completes when the pack before it is stored,
-    /// so that the next pack is received and unpacked while this one is written.
+    /// Passes the pack that has just arrived, if any, to the intake. The returned future completes when it has room there.
     fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
         let Some(pack) = self.arriving.take() else { return Box::pin(ready(())) };
-        let stored = wrap_future::<_, Self>(self.deps.inputs.send(Put(self.client.id, pack)));
-        let (done, storing) = oneshot::channel();
-        let before = self.storing.replace(storing);
-        context.spawn(stored.map(|stored, this, context| {
-            let input = match stored {
-                Ok(Ok(left)) => Input::Stored { left },
-                Ok(Err(error)) => broken(&error),
-                Err(_) => this.no_inputs(),
+        let (intake, _) = self.intake.get_or_insert_with(|| {
+            let ((intake, waiting), session) = (Intake::new(), context.address());
+            let tell = move |stored| match stored {
+                Ok(StoredPack { left, large }) => {
+                    if !large.is_empty() {
+                        session.do_send(SessionInput(Input::AlsoLacks(large)));
+                    }
+                    session.do_send(SessionInput(Input::Stored { left }));
+                }
+                Err(error) => session.do_send(SessionInput(broken(&error))),
             };
-            this.input(input, context);
-            // Nobody is waiting unless another pack has arrived.
-            let _ = done.send(());
-        }));
-        Box::pin(wrap_future::<_, Self>(async move {
-            if let Some(before) = before {
-                let _ = before.await;
-            }
-        }))
+            (
+                intake,
+                context.spawn(wrap_future(waiting.store(self.client.id, self.deps.inputs.clone(), tell))),
+            )
+        });
+        Box::pin(wrap_future(intake.clone().add(pack)))
     }
 
     fn lay_out(&mut self, context: &mut Context<Self>) {
@@ -200,10 +198,7 @@ impl WorkSession {
             Ok(Ok(Laid::Out { root, tmp })) => this.start(run, &Place { root, tmp }, context),
             Ok(Ok(Laid::Lacking)) => this.input(Input::Lacking, context),
             Ok(Err(error)) => this.input(broken(&error), context),
-            Err(_) => {
-                let input = this.no_inputs();
-                this.input(input, context);
-            }
+            Err(_) => this.input(broken(&StoreError::Stopped), context),
         }));
     }
 
@@ -228,11 +223,6 @@ impl WorkSession {
         }
     }
 
-    /// Returns the input for an input store that has died. Without that actor, this daemon is useless.
-    fn no_inputs(&self) -> Input {
-        Input::Broken("internal error: the input store has stopped".into())
-    }
-
     /// Ends what is running. When nothing is left, another client can have its place.
     fn end(&mut self, context: &mut Context<Self>) {
         self.fetchers.drain(..).for_each(|fetcher| fetcher.do_send(StopFetch));
@@ -240,6 +230,9 @@ impl WorkSession {
             return;
         }
         self.ending = true;
+        if let Some((_, storing)) = self.intake.take() {
+            context.cancel_future(storing);
+        }
         if let Some(root) = self.mishaps.suspect() {
             self.deps.inputs.do_send(SuspectWorkspace(root));
         }
@@ -376,7 +369,7 @@ impl Drop for WorkSession {
 impl Handler<LinkNews<WorkMessage>> for WorkSession {
     type Result = ResponseActFuture<Self, ()>;
 
-    /// The returned future completes when the message is handled; for a pack, when the one before it is stored. The
+    /// The returned future completes when the message is handled; for a pack, when it waits to be stored. The
     /// link reads nothing more from the client before that.
     fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
         match news.what {

@@ -276,7 +276,7 @@ async fn give(
                 Err(_) => return Err("internal error".into()),
             };
             match timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MOST_UNSENT))).await {
-                Ok(Ok(())) => {}
+                Ok(Ok(_)) => {}
                 Ok(Err(_)) => return Err(gone),
                 Err(_) => return Err("it is not reading".into()),
             }

@@ -1,6 +1,6 @@
 //! The inputs of clients on this machine's disk. All blocking calls run on a separate thread.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -18,7 +18,7 @@ use walkdir::WalkDir;
 
 use super::store_requests::{
     CleanUp, Cut, CutOut, Fetched, GiveUp, Lack, Laid, LayOut, Put, PutFetched, StopInputStore, StoreError,
-    SurveyInputs,
+    StoredPack, SurveyInputs,
 };
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::cleaning::Retention;
@@ -59,9 +59,9 @@ struct StoreJob {
     /// The files of the tree, once all directories are known.
     files: BTreeSet<Digest>,
     /// Blobs that have not arrived yet, with the size that the tree states. For directories, the tree states none.
-    wanted: BTreeMap<Digest, Option<u64>>,
+    wanted: HashMap<Digest, Option<u64>>,
     /// While the client sends all without being asked: what has arrived. It sends what other jobs have stored, too.
-    pushed: Option<BTreeSet<Digest>>,
+    pushed: Option<HashSet<Digest>>,
     root: Digest,
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
@@ -112,6 +112,7 @@ impl InputStore {
         self.jobs.values().any(|job| job.name == name)
     }
 
+    /// Returns the blobs that the job lacks next, without the small files of a client that sends all.
     fn survey(&mut self, id: LinkId, client: Fingerprint, root: Digest) -> Result<Vec<Digest>, StoreError> {
         self.store()?;
         if !self.jobs.contains_key(&id) {
@@ -120,7 +121,7 @@ impl InputStore {
             // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
             let mut names = [client.to_string()].into_iter().chain((2..).map(|n| format!("{client}.{n}")));
             let name = names.find(|name| !self.is_in_use(name)).ok_or(StoreError::NoJob)?;
-            let (files, wanted) = (BTreeSet::new(), BTreeMap::new());
+            let (files, wanted) = (BTreeSet::new(), HashMap::new());
             let (workspace, laying) = (None, None);
             self.jobs.insert(
                 id,
@@ -153,11 +154,11 @@ impl InputStore {
             if is_to_come(digest) { Ok(None) } else { store.read(digest).map_err(StoreError::from) }
         };
         let found = survey(root, &TreeLimits::default(), read)?;
-        let all = || {
-            let directories = found.directories.iter().map(|place| place.digest);
-            directories.chain(found.missing.iter().copied()).chain(found.files.keys().copied())
-        };
-        let pin = store.pin(all().collect::<BTreeSet<_>>());
+        let directories =
+            found.directories.iter().map(|place| place.digest).chain(found.missing.iter().copied());
+        // Files that will be pushed need no pin before they can arrive.
+        let files = found.files.keys().copied().filter(|_| job.pushed.is_none() || found.missing.is_empty());
+        let pin = store.pin(directories.chain(files).collect::<BTreeSet<_>>());
         if let Some(before) = job.pin.replace(pin) {
             store.unpin(before);
         }
@@ -168,11 +169,17 @@ impl InputStore {
             job.wanted = found.missing.iter().map(|digest| (*digest, None)).collect();
             return Ok(found.missing);
         }
-        let files = store.missing(found.files.keys().copied());
+        let mut files = store.missing(found.files.keys().copied());
         job.wanted = files_wanted(&files, &found);
-        let is_pushed = |(digest, size): &(&Digest, &u64)| **size < LARGE_BLOB && is_to_come(digest);
-        let pushed: BTreeMap<_, _> =
-            found.files.iter().filter(is_pushed).map(|(digest, size)| (*digest, Some(*size))).collect();
+        if let Some(arrived) = job.pushed.take() {
+            // Small files come whether they are missing or not.
+            let is_large = |size: &Option<u64>| size.is_some_and(|size| size >= LARGE_BLOB);
+            job.wanted.retain(|_, size| is_large(size));
+            files.retain(|digest| job.wanted.contains_key(digest));
+            let small =
+                found.files.iter().filter(|(digest, size)| **size < LARGE_BLOB && !arrived.contains(digest));
+            job.wanted.extend(small.map(|(digest, size)| (*digest, Some(*size))));
+        }
         job.files = found.files.keys().copied().collect();
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
@@ -186,38 +193,46 @@ impl InputStore {
             return Err(StoreError::TooLarge(bytes));
         }
         retention.make_room(work, store, self.jobs.values().map(StoreJob::bytes_to_come).sum());
-        if let Some(job) = self.jobs.get_mut(&id)
-            && job.pushed.take().is_some()
-        {
-            // The next survey asks for the large files.
-            job.wanted = pushed;
-        }
         Ok(files)
     }
 
-    fn put(&mut self, id: LinkId, pack: &Pack) -> Result<usize, StoreError> {
+    fn put(&mut self, id: LinkId, pack: &Pack, unpacked: &Unpacked) -> Result<StoredPack, StoreError> {
         let is_shared = self.jobs.len() > 1;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
-        let unpacked = pack.unpack()?;
-        asked_for(&unpacked, &job.wanted)?;
-        store.put(job.owner, pack, &unpacked).map_err(|error| match error {
-            BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => StoreError::Crowded,
-            error => error.into(),
-        })?;
+        asked_for(unpacked, &job.wanted)?;
+        let owner = job.owner;
+        let mut keep = || {
+            store.put(owner, pack, unpacked).map_err(|error| match error {
+                BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => StoreError::Crowded,
+                error => error.into(),
+            })
+        };
+        let mut lay = || job.laying.iter_mut().try_for_each(|laying| laying.take(unpacked));
+        if unpacked.states_digests() {
+            // Only the store verifies them.
+            keep()?;
+            lay()?;
+        } else {
+            let (kept, laid) = rayon::join(keep, lay);
+            kept?;
+            laid?;
+        }
         for part in unpacked.parts().filter(PackPart::is_last) {
             job.wanted.remove(&part.digest);
             job.pushed.iter_mut().for_each(|pushed| _ = pushed.insert(part.digest));
         }
-        if let Some(laying) = &mut job.laying {
-            laying.take(&unpacked)?;
-        }
+        let mut large = Vec::new();
         if job.pushed.is_some() && job.wanted.is_empty() {
-            // The next level is on its way already.
             let (client, root) = (job.client, job.root);
-            self.survey(id, client, root)?;
+            large = self.survey(id, client, root)?;
         }
-        Ok(self.jobs.get(&id).map_or(0, |job| job.wanted.len()))
+        let job = self.jobs.get(&id).ok_or(StoreError::NoJob)?;
+        if job.pushed.is_some() {
+            // These are the directories of the next level, which is on its way already.
+            large.clear();
+        }
+        Ok(StoredPack { left: job.wanted.len(), large })
     }
 
     fn put_fetched(&mut self, PutFetched { job, pack, only }: &PutFetched) -> Result<Fetched, StoreError> {
@@ -228,7 +243,7 @@ impl InputStore {
         }
         let last = unpacked.parts().filter(PackPart::is_last);
         let whole = last.map(|part| part.digest).collect();
-        Ok(Fetched { left: self.put(*job, pack)?, whole })
+        Ok(Fetched { left: self.put(*job, pack, &unpacked)?.left, whole })
     }
 
     fn give_up(&mut self, GiveUp { job, blobs }: &GiveUp) -> usize {
@@ -338,12 +353,12 @@ fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
 }
 
 /// Returns the files still to come, with the sizes that the tree states.
-fn files_wanted(files: &[Digest], tree: &Tree) -> BTreeMap<Digest, Option<u64>> {
+fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Option<u64>> {
     files.iter().map(|digest| (*digest, tree.files.get(digest).copied())).collect()
 }
 
 /// Checks that each part belongs to a wanted blob and that the blob has the expected size.
-fn asked_for(unpacked: &Unpacked, wanted: &BTreeMap<Digest, Option<u64>>) -> Result<(), StoreError> {
+fn asked_for(unpacked: &Unpacked, wanted: &HashMap<Digest, Option<u64>>) -> Result<(), StoreError> {
     for part in unpacked.parts() {
         let (digest, total) = (part.digest, part.total);
         let expected = match wanted.get(&digest) {
@@ -390,16 +405,16 @@ impl Handler<SurveyInputs> for InputStore {
         let Some(job) = self.jobs.get_mut(&asked.job).filter(|_| wants_all) else {
             return Ok(Lack::Blobs(missing));
         };
-        job.pushed = Some(BTreeSet::new());
+        job.pushed = Some(HashSet::new());
         Ok(Lack::All)
     }
 }
 
 impl Handler<Put> for InputStore {
-    type Result = Result<usize, StoreError>;
+    type Result = Result<StoredPack, StoreError>;
 
-    fn handle(&mut self, Put(job, pack): Put, _: &mut Self::Context) -> Self::Result {
-        self.put(job, &pack)
+    fn handle(&mut self, Put { job, pack, unpacked }: Put, _: &mut Self::Context) -> Self::Result {
+        self.put(job, &pack, &unpacked)
     }
 }
 

@@ -32,6 +32,7 @@
 //! | `admission` | the checks before anything is done: packets, cases, environment |
 //! | `referrals` | how often a client may send this machine to other peers for blobs |
 //! | `fetch` | large blobs from peer to peer |
+//! | `intake` | a client's packs on their way to the input store |
 //! | `input_store` | the inputs on disk, on a separate thread |
 //! | `store_requests` | its messages and errors |
 //! | `upkeep` | orders to the input store that belong to no job |
@@ -45,6 +46,7 @@ mod admission;
 mod fetch;
 mod handler;
 mod input_store;
+mod intake;
 mod job;
 mod logbook;
 mod messages;

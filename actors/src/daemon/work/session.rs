@@ -185,6 +185,7 @@ impl Session {
                 (self.state, self.until) = (SessionState::Receiving, Some(now + self.patience.pack));
                 effects.push(Effect::Send(WorkMessage::WantAll));
             }
+            (Input::AlsoLacks(large), SessionState::Receiving) => self.want(&large, effects),
             (Input::Stored { left }, state) => {
                 self.storing = self.storing.saturating_sub(1);
                 if state == SessionState::Receiving {
@@ -318,8 +319,12 @@ impl Session {
             return;
         }
         self.state = SessionState::Receiving;
-        self.referrals.wanted(&missing);
         self.until = Some(now + self.patience.pack);
+        self.want(&missing, effects);
+    }
+
+    fn want(&mut self, missing: &[Digest], effects: &mut Vec<Effect>) {
+        self.referrals.wanted(missing);
         let wants = missing.chunks(MOST_WANTED).map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
         effects.extend(wants);
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use actix::Message;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::inputs::{Digest, Pack, SurveyError};
+use flotilla_messages::inputs::{Digest, Pack, SurveyError, Unpacked};
 
 use crate::content::blobs::BlobError;
 use crate::content::workspace::WorkspaceError;
@@ -59,6 +59,9 @@ pub enum StoreError {
     /// There is no such job.
     #[error("internal error: no job")]
     NoJob,
+    /// The store's thread has died.
+    #[error("internal error: the input store has stopped")]
+    Stopped,
 }
 
 /// Returns which blobs of this client's tree are missing. Begins the client's job if it has not begun.
@@ -84,10 +87,26 @@ pub enum Lack {
     All,
 }
 
-/// Stores a pack whose blobs are all wanted by the job on this link. Returns the number of blobs still to come.
+/// Stores a pack whose blobs are all wanted by the job.
 #[derive(Message)]
-#[rtype(result = "Result<usize, StoreError>")]
-pub struct Put(pub LinkId, pub Pack);
+#[rtype(result = "Result<StoredPack, StoreError>")]
+pub struct Put {
+    /// The job, by the link of its client.
+    pub job: LinkId,
+    /// The pack that arrived.
+    pub pack: Pack,
+    /// Its content.
+    pub unpacked: Unpacked,
+}
+
+/// The result of [`Put`].
+#[derive(Debug)]
+pub struct StoredPack {
+    /// The number of blobs still to come, including `large`.
+    pub left: usize,
+    /// After the last directory of a client that sends all: the large files, which must be requested.
+    pub large: Vec<Digest>,
+}
 
 /// Stores a pack from another peer, provided that it contains only these blobs.
 #[derive(Message)]

@@ -122,9 +122,9 @@ pub struct Established<M: WireMessage> {
 pub struct SendMessage<M: WireMessage>(pub M);
 
 /// Waits until at most this many bytes wait to be sent, or the link is over. A sender of large messages should send
-/// this before each one.
+/// this before each one. The answer is the number of bytes that still wait.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
+#[rtype(result = "usize")]
 pub struct WaitForCapacity(pub usize);
 
 /// Asks [`Core::is_overdue`].
@@ -514,11 +514,14 @@ impl<M: WireMessage> Handler<SendMessage<M>> for Link<M> {
 }
 
 impl<M: WireMessage> Handler<WaitForCapacity> for Link<M> {
-    type Result = ResponseFuture<()>;
+    type Result = ResponseFuture<usize>;
 
     fn handle(&mut self, WaitForCapacity(most): WaitForCapacity, _: &mut Self::Context) -> Self::Result {
         let outgoing = Rc::clone(&self.outgoing);
-        Box::pin(async move { outgoing.room(most).await })
+        Box::pin(async move {
+            outgoing.room(most).await;
+            outgoing.waiting()
+        })
     }
 }
 

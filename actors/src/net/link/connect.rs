@@ -104,10 +104,15 @@ async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
     })
 }
 
-/// Sets TCP_NODELAY, so that small frames do not wait for one another. The link also works without it.
+/// Sets TCP_NODELAY, so that small frames do not wait for one another, and TCP_NOTSENT_LOWAT, so that a slow network shows
+/// in the link's own queue instead of in megabytes of the kernel's. The link also works without them.
 pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
     if let Err(error) = socket.set_nodelay(true) {
         log::debug!("cannot set TCP_NODELAY: {error}");
+    }
+    #[cfg(target_os = "linux")]
+    if let Err(error) = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(128 << 10) {
+        log::debug!("cannot set TCP_NOTSENT_LOWAT: {error}");
     }
     Box::new(socket)
 }

@@ -17,25 +17,33 @@ pub(super) struct WatchedInputs {
     pub(super) root: PathBuf,
     /// Each file, and the numbers of those that its text mentions.
     files: Vec<(WatchedFile, OnceLock<Vec<usize>>)>,
-    numbers: HashMap<PathBuf, usize>,
+    /// The first number of each path. Made when it is needed: no peer should wait for it.
+    numbers: OnceLock<HashMap<PathBuf, usize>>,
 }
 
 impl WatchedInputs {
     pub(super) fn new(root: &Path, scanned: Vec<ScannedFile>) -> Self {
-        let (mut files, mut numbers) = (Vec::new(), HashMap::new());
-        for file in scanned {
-            numbers.entry(file.path.clone()).or_insert_with(|| {
-                files.push((file.into(), OnceLock::new()));
-                files.len() - 1
-            });
+        let files = scanned.into_iter().map(|file| (file.into(), OnceLock::new())).collect();
+        Self {
+            root: root.canonicalize().unwrap_or_else(|_| root.to_owned()),
+            files,
+            numbers: OnceLock::new(),
         }
-        Self { root: root.canonicalize().unwrap_or_else(|_| root.to_owned()), files, numbers }
+    }
+
+    /// Returns the number of each path.
+    pub(super) fn numbers(&self) -> &HashMap<PathBuf, usize> {
+        let numbered = || self.files.iter().enumerate().rev();
+        self.numbers
+            .get_or_init(|| numbered().map(|(number, (file, _))| (file.path().to_owned(), number)).collect())
     }
 
     /// Returns at most `size` files. Successive turns go through all files, again and again.
     pub(super) fn part(&self, turn: usize, size: usize) -> impl Iterator<Item = &WatchedFile> {
         let parts = self.files.len().div_ceil(size).max(1);
-        self.files.iter().skip(turn % parts * size).take(size).map(|(file, _)| file)
+        let part = self.files.iter().map(|(file, _)| file).enumerate().skip(turn % parts * size).take(size);
+        // A file with two places in the tree was scanned twice.
+        part.filter(|(number, file)| self.numbers().get(file.path()) == Some(number)).map(|(_, file)| file)
     }
 
     /// Returns the paths of the files that a later scan lacks, or has with other content.
@@ -67,8 +75,8 @@ impl WatchedInputs {
 
     fn number(&self, place: &Path) -> Option<usize> {
         let path = self.root.join(place);
-        let past_links = || self.numbers.get(&path.parent()?.canonicalize().ok()?.join(path.file_name()?));
-        self.numbers.get(&path).or_else(past_links).copied()
+        let past_links = || self.numbers().get(&path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+        self.numbers().get(&path).or_else(past_links).copied()
     }
 
     /// Returns the files whose paths are words of this one, relative to it or to the root.
@@ -80,6 +88,6 @@ impl WatchedInputs {
         let bases = [&self.root, file.path().parent().unwrap_or(&self.root)];
         // A leading slash follows a variable, as in `dir + "/a.js"`.
         let paths = paths.iter().flat_map(|path| bases.map(|base| base.join(path.trim_start_matches('/'))));
-        paths.filter_map(|path| self.numbers.get(&normalize(&path)).copied()).collect()
+        paths.filter_map(|path| self.numbers().get(&normalize(&path)).copied()).collect()
     }
 }

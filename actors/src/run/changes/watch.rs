@@ -1,6 +1,6 @@
 //! Names changed files, marks the results that rest on them, and ends the run if an engine changes.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -100,14 +100,15 @@ impl InputWatch {
 
     /// Watches the files of the first scan from now on, and compares those of later scans with them.
     pub(in crate::run) fn scanned(&self, mut files: Vec<ScannedFile>) -> SentChanges {
-        let mut engines = HashMap::new();
+        // By their bytes, which is many times quicker than by their components.
+        let mut engines = BTreeMap::new();
         for file in self.engines.files(None) {
-            engines.insert(file.path().to_owned(), file);
-            engines.extend(file.path().canonicalize().map(|real| (real, file)));
+            engines.insert(file.path().components().collect::<PathBuf>().into_os_string(), file);
+            engines.extend(file.path().canonicalize().map(|real| (real.into_os_string(), file)));
         }
         let mut changed = HashSet::new();
         files.retain(|scanned| {
-            let Some(file) = engines.get(&scanned.path) else { return true };
+            let Some(file) = engines.get(scanned.path.as_os_str()) else { return true };
             if self.engine_has_changed(file, NOW) && file.original() != Some(scanned.digest) {
                 changed.insert(file.path().to_owned());
             }
@@ -118,6 +119,11 @@ impl InputWatch {
         }
         self.inputs.get_or_init(|| WatchedInputs::new(&self.root, files));
         SentChanges(Arc::new(changed))
+    }
+
+    /// Prepares to look scanned files up, which the first test on a peer would otherwise wait for.
+    pub(in crate::run) fn index_inputs(&self) {
+        self.inputs.get().map(WatchedInputs::numbers);
     }
 
     /// Marks the result of a test that has just ended on this machine. If its engine has changed and that ends the run,

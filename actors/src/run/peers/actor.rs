@@ -228,6 +228,7 @@ impl Peers {
                 ScannedInputs { tree, changed }
             });
             own.do_send(Scanned(scanned.map_err(|error| error.to_string())));
+            watch.index_inputs();
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
             }

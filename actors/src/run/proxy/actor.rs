@@ -2,6 +2,7 @@
 
 mod large_blobs;
 mod opening;
+mod sending;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,14 +10,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
-    SpawnHandle, WrapFuture,
-};
+use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, Recipient, SpawnHandle};
 use flotilla_messages::ChangedInputs;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::Place;
-use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{LARGE_BLOB, WorkMessage};
 use tokio::sync::mpsc;
@@ -26,23 +24,22 @@ use super::core::{Core, Effect, Input, PeerLimits};
 use super::event::ProxyEvent;
 use super::exchange::{Exchange, Grant, Holder};
 use super::gateway::Gateway;
+use super::packing::Packing;
 use super::stall::TICK;
 use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
 use super::wire_case::{relocate, relocate_programs};
-use crate::content::inputs::{Packs, SendError, Tree};
+use crate::content::inputs::Tree;
 use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
-use crate::net::link::{self, Close, Link, LinkEvent, LinkNews, SendMessage, WaitForCapacity};
+use crate::net::link::{self, Close, Link, LinkEvent, LinkNews, SendMessage};
 use crate::run::changes::SentChanges;
 use crate::run::launch::Launchers;
 use crate::run::scheduler::Join;
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
 
-/// While this many bytes wait to be sent, the next pack is not made.
-const MAX_QUEUED_BYTES: usize = 2 << 20;
 /// Time for the link to send its last messages after the proxy has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -120,6 +117,7 @@ pub struct PeerProxy {
     /// The number of job slots in its Hello.
     slots: usize,
     transfer: Transfer,
+    packing: Packing,
     /// The changed files that the results of leases will rest on.
     changed: BTreeMap<LeaseId, ChangedInputs>,
     begun: tokio::time::Instant,
@@ -143,6 +141,7 @@ impl PeerProxy {
             peer: None,
             slots: 0,
             transfer: Transfer::default(),
+            packing: Packing::default(),
             changed: BTreeMap::new(),
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
@@ -207,6 +206,7 @@ impl PeerProxy {
         for effect in effects {
             match effect {
                 transfer::Effect::Send(digests) => self.send_blobs(digests, context),
+                transfer::Effect::Exchange(digests) => self.exchange_large(&digests, context),
                 transfer::Effect::Report { sent, total } => {
                     self.job.owner.do_send(ProxyEvent::Sending { executor: self.executor, sent, total });
                 }
@@ -221,63 +221,12 @@ impl PeerProxy {
         let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
         self.transfer(transfer::Input::Queue { digests, bytes }, context);
     }
-
-    /// Sends the requested blobs, one pack after the other, as fast as the peer takes them.
-    fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
-        let Some(link) = self.link.clone() else { return };
-        let (packed, mut packs) = mpsc::channel(1);
-        let tree = Arc::clone(&self.job.tree);
-        // Ends, at the latest, when the receiver of the packs is dropped.
-        tokio::task::spawn_blocking(move || pack(&tree, asked, &packed));
-        let proxy = context.address();
-        let sending = async move {
-            while let Some(pack) = packs.recv().await {
-                let pack = pack.map_err(Some)?;
-                let gone = |_| None;
-                link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await.map_err(gone)?;
-                // Answered once the pack was handed to the link, so that packs do not pile up on the way.
-                proxy.send(Packed(pack)).await.map_err(gone)?;
-            }
-            Ok(())
-        };
-        context.spawn(sending.into_actor(self).map(|sent, this, context| match sent {
-            Ok(()) => this.transfer(transfer::Input::BatchSent, context),
-            Err(None) => this.input(Input::Trouble("its link was closed".into()), context),
-            Err(Some(error)) => {
-                if matches!(error, SendError::Changed(_) | SendError::Io { .. }) && !this.core.is_over() {
-                    this.job.owner.do_send(ProxyEvent::Outdated { executor: this.executor });
-                }
-                this.input(Input::Trouble(error.to_string()), context);
-            }
-        }));
-    }
-}
-
-/// Packs the requested blobs.
-fn pack(tree: &Tree, asked: Vec<Digest>, packed: &mpsc::Sender<Result<Pack, SendError>>) {
-    match Packs::new(tree, asked) {
-        Ok(packs) => {
-            for pack in packs {
-                if packed.blocking_send(pack).is_err() {
-                    return;
-                }
-            }
-        }
-        Err(error) => {
-            let _ = packed.blocking_send(Err(error));
-        }
-    }
 }
 
 /// An error on this machine.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct Troubled(String);
-
-/// A pack that is ready to be sent.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct Packed(Pack);
 
 impl CoreActor for PeerProxy {
     type Input = Input;
@@ -300,7 +249,7 @@ impl CoreActor for PeerProxy {
                 let large = |digest: &Digest| self.peer.is_some() && self.job.tree.size(digest) >= LARGE_BLOB;
                 let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
                 self.send_own(small, context);
-                self.exchange_large(&large, context);
+                self.transfer(transfer::Input::Large(large), context);
             }
             Effect::SendAll => {
                 self.transfer(transfer::Input::Asked, context);
@@ -401,6 +350,7 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                 self.peer = matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
                 self.name_node(&up.hello.name);
                 self.slots = up.hello.jobs as usize;
+                self.packing = Packing::of_version(up.version);
                 if let Some(caveat) = up.hello.confinement.and_then(flotilla_messages::Extent::caveat) {
                     self.job.owner.do_send(ProxyEvent::Caveat { executor: self.executor, caveat });
                 }
@@ -458,19 +408,6 @@ impl Handler<Troubled> for PeerProxy {
 
     fn handle(&mut self, Troubled(reason): Troubled, context: &mut Self::Context) {
         self.input(Input::Trouble(reason), context);
-    }
-}
-
-impl Handler<Packed> for PeerProxy {
-    type Result = ();
-
-    fn handle(&mut self, Packed(pack): Packed, context: &mut Self::Context) {
-        if !self.core.is_over() {
-            let (packed, unpacked) = (pack.data.len() as u64, u64::from(pack.unpacked));
-            self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
-            self.send(WorkMessage::Pack(pack));
-            self.input(Input::Took(unpacked), context);
-        }
     }
 }
 

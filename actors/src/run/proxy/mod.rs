@@ -38,6 +38,7 @@
 //! | `share` | this run's share of the peer |
 //! | `stall` | how long a peer may keep the run waiting |
 //! | `target` | [`Target`]: which peer a proxy dials |
+//! | `packing` | makes packs, compressed as hard as the link leaves time for |
 //! | `transfer` | the progress of the inputs that a peer has requested: another state machine |
 //! | `wire_case` | a case as it is sent, and its approximate size in bytes |
 
@@ -50,6 +51,7 @@ mod core_tests;
 mod event;
 mod exchange;
 mod gateway;
+mod packing;
 mod peer_names;
 mod share;
 mod stall;

@@ -20,6 +20,9 @@ pub enum Input {
         /// Their total size, unpacked.
         bytes: u64,
     },
+    /// The peer requests large blobs. They wait for the batches before them: only then can this peer get them from another
+    /// one undisturbed, and only then should its patience with other peers begin to run out.
+    Large(Vec<Digest>),
     /// A pack was handed to the link.
     PackSent {
         /// The size of the pack, in bytes.
@@ -40,6 +43,8 @@ pub enum Input {
 pub enum Effect {
     /// Send these blobs, and answer with [`Input::BatchSent`].
     Send(Vec<Digest>),
+    /// Find the sources of these large blobs.
+    Exchange(Vec<Digest>),
     /// Report the progress of the transfer.
     Report {
         /// Bytes handed to the link.
@@ -54,6 +59,8 @@ pub enum Effect {
 pub struct Transfer {
     /// Batches that wait until the current one is sent.
     queue: VecDeque<Vec<Digest>>,
+    /// Large blobs that wait until all batches are sent.
+    large: Vec<Digest>,
     sending: bool,
     /// Bytes of packs handed to the link.
     packed: u64,
@@ -89,6 +96,10 @@ impl Transfer {
                 self.queue.push_back(digests);
                 self.send_next(effects);
             }
+            Input::Large(digests) => {
+                self.large.extend(digests);
+                self.send_next(effects);
+            }
             Input::PackSent { packed, unpacked } => {
                 self.packed += packed;
                 self.sent += unpacked;
@@ -98,17 +109,21 @@ impl Transfer {
             Input::Stop => {
                 self.stopped = true;
                 self.queue.clear();
+                self.large.clear();
                 self.last_report(effects);
             }
         }
     }
 
     fn send_next(&mut self, effects: &mut Vec<Effect>) {
-        if !self.sending
-            && let Some(digests) = self.queue.pop_front()
-        {
+        if self.sending {
+            return;
+        }
+        if let Some(digests) = self.queue.pop_front() {
             self.sending = true;
             effects.push(Effect::Send(digests));
+        } else if !self.large.is_empty() {
+            effects.push(Effect::Exchange(std::mem::take(&mut self.large)));
         }
     }
 
@@ -163,6 +178,19 @@ mod tests {
         assert_eq!(transfer.packed(), 12);
     }
 
+    /// Regression: behind a slow link, all peers lost patience while small files were sent, and got the engine from here.
+    #[test]
+    fn large_blobs_wait_for_the_batches_before_them() {
+        let (mut transfer, now) = (Transfer::default(), Instant::now());
+        let mut handle = |input| handle(&mut transfer, now, input);
+        assert_eq!(handle(Input::Large(vec![blob(9)])), [Effect::Exchange(vec![blob(9)])]);
+        handle(Input::Queue { digests: vec![blob(1)], bytes: 1 });
+        handle(Input::Queue { digests: vec![blob(2)], bytes: 1 });
+        assert_eq!(handle(Input::Large(vec![blob(8)])), []);
+        assert_eq!(handle(Input::BatchSent), [Effect::Send(vec![blob(2)])]);
+        assert_eq!(handle(Input::BatchSent), [Effect::Exchange(vec![blob(8)])]);
+    }
+
     fn input() -> impl Strategy<Value = (u64, u8)> {
         (0..700_u64, 0..12_u8)
     }
@@ -198,6 +226,7 @@ mod tests {
                             (sent, busy) = (sent + 1, true);
                             prop_assert_eq!(digests, vec![blob(sent)]);
                         }
+                        Effect::Exchange(_) => prop_assert!(false, "nothing large was requested"),
                         Effect::Report { sent, total } if ends => {
                             prop_assert!(open && sent == total);
                             (open, last_sent) = (false, sent);

@@ -18,6 +18,8 @@ pub enum Input {
     Surveyed(Vec<Digest>),
     /// The survey has found an empty store.
     LacksAll,
+    /// After [`Self::LacksAll`], the tree has turned out to have these large files.
+    AlsoLacks(Vec<Digest>),
     /// A pack is stored.
     Stored {
         /// Number of wanted blobs still to come.

@@ -22,9 +22,6 @@ impl PeerProxy {
     /// Requests the sources of large blobs from the exchange.
     pub(super) fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
         let Some((key, job)) = self.peer else { return };
-        if digests.is_empty() {
-            return;
-        }
         let own = context.address().recipient();
         if self.job.askers.borrow_mut().insert(self.executor, own).is_none() {
             run_later(context, LISTEN_EVERY, Self::listen);

@@ -1,0 +1,256 @@
+//! Lists directories and reads their files, both at the same time and on all cores.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, FileType};
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, PoisonError};
+
+use bytes::{Bytes, BytesMut};
+use flotilla_messages::inputs::{EntryKind, FileMode, Name};
+use rayon::Scope;
+use rustix::fs::{Mode, OFlags};
+
+use super::error::ScanError;
+use super::file::{self, BUFFER, Content, Location, Stat};
+use super::link;
+use super::stat_cache::{StatCache, StatRecord};
+use super::watched::ScannedFile;
+use crate::kit::unix_nanos;
+
+/// Names of directories that no test reads and that change all the time. They are not sent.
+pub const LEFT_OUT: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
+
+/// The maximum number of bytes of new files to keep in memory, so that they are read only once: enough for all files of
+/// a suite that a peer sees for the first time.
+const MAX_KEPT_BYTES: u64 = 96 << 20;
+/// The number of entries of one directory that a thread reads at a time.
+const AT_A_TIME: usize = 256;
+/// The size in bytes of the blocks of memory that files are read into, and that kept ones stay in.
+const BLOCK: usize = 4 << 20;
+
+/// A file or directory where a walk begins. A link is not followed.
+pub(super) struct Start {
+    pub path: PathBuf,
+    /// The place in the tree.
+    pub place: PathBuf,
+    pub base: Base,
+}
+
+/// A directory that links must not leave, and its place in the tree. The path to the directory contains no links.
+#[derive(Clone)]
+pub(super) struct Base {
+    pub root: PathBuf,
+    pub place: PathBuf,
+    /// Whether it is [`Placed`](super::Placed). Nothing of it may stay unsent then: every test needs the engine.
+    pub is_placed: bool,
+}
+
+/// Some or all of a directory's entries, without the directories among them.
+#[derive(Default)]
+pub(super) struct FoundDirectory {
+    /// The place in the tree.
+    pub place: PathBuf,
+    /// The files and links, as the tree has them.
+    pub leaves: Vec<(Name, EntryKind)>,
+    pub files: Vec<FoundFile>,
+    /// The paths of the links on disk.
+    pub links: Vec<PathBuf>,
+    /// The places that cannot be sent, each with the reason.
+    pub unsent: Vec<(PathBuf, String)>,
+}
+
+/// A regular file.
+pub(super) struct FoundFile {
+    pub file: ScannedFile,
+    /// The content, if it is kept.
+    pub content: Option<Bytes>,
+    /// Whether it was read because the cache did not know it.
+    pub read: bool,
+    /// The day of its [`StatRecord`], if it gets one.
+    pub day: Option<u32>,
+}
+
+/// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
+/// Files with the inode of one of `withheld` are left out.
+///
+/// # Errors
+/// The first [`ScanError`] in that order.
+pub(super) fn walk(
+    starts: &[Start],
+    cache: &StatCache,
+    withheld: Vec<Stat>,
+) -> Result<Vec<FoundDirectory>, ScanError> {
+    let walk = Walk {
+        cache,
+        withheld,
+        room: AtomicU64::new(MAX_KEPT_BYTES),
+        blocks: Mutex::default(),
+        found: Mutex::default(),
+    };
+    rayon::scope(|scope| {
+        for start in starts {
+            let walk = &walk;
+            scope.spawn(move |scope| walk.start(start, scope));
+        }
+    });
+    let mut found = walk.found.into_inner().unwrap_or_else(PoisonError::into_inner);
+    found.sort_by(|(one, _), (other, _)| one.cmp(other));
+    found.into_iter().map(|(_, found)| found).collect()
+}
+
+/// The order of results: the place of a directory, and the name of its first entry in the result.
+type Position = (PathBuf, PathBuf);
+
+/// What the threads of a walk share.
+struct Walk<'a> {
+    cache: &'a StatCache,
+    withheld: Vec<Stat>,
+    /// The bytes of content that may still be kept.
+    room: AtomicU64,
+    /// The unused rest of blocks that no thread is reading into.
+    blocks: Mutex<Vec<BytesMut>>,
+    found: Mutex<Vec<(Position, Result<FoundDirectory, ScanError>)>>,
+}
+
+impl Walk<'_> {
+    fn start<'s>(&'s self, Start { path, place, base }: &'s Start, scope: &Scope<'s>) {
+        let found = match (fs::symlink_metadata(path), place.parent().zip(place.file_name())) {
+            (Ok(meta), _) if meta.is_dir() => return self.directory(path, place, base, scope),
+            (Ok(meta), Some((parent, name))) => {
+                let mut found = FoundDirectory { place: parent.into(), ..FoundDirectory::default() };
+                self.add(&mut found, name, Location::of(path), meta.file_type(), base).map(|()| found)
+            }
+            (Ok(_), None) => Err(ScanError::Outside(place.clone())),
+            (Err(error), _) => Err(ScanError::io(path)(error)),
+        };
+        self.keep((place.clone(), PathBuf::new()), found);
+    }
+
+    /// Lists a directory. What is in it becomes tasks, so that no stack grows with the depth of the tree.
+    fn directory<'s>(&'s self, path: &Path, place: &Path, base: &'s Base, scope: &Scope<'s>) {
+        let empty = || FoundDirectory { place: place.into(), ..FoundDirectory::default() };
+        let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
+            Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
+            Err(error) => return self.keep((place.into(), PathBuf::new()), Err(ScanError::io(path)(error))),
+        };
+        if others.is_empty() {
+            self.keep((place.into(), PathBuf::new()), Ok(empty()));
+        }
+        while !others.is_empty() {
+            let some = others.split_off(others.len().saturating_sub(AT_A_TIME));
+            let position = (place.to_owned(), some.first().map(|(name, _)| name.into()).unwrap_or_default());
+            let (path, found) = (path.to_owned(), empty());
+            scope.spawn(move |_| self.keep(position, self.add_all(found, &path, &some, base)));
+        }
+        for (name, _) in directories {
+            let (path, place) = (path.join(&name), place.join(&name));
+            scope.spawn(move |scope| self.directory(&path, &place, base, scope));
+        }
+    }
+
+    fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
+        self.found.lock().unwrap_or_else(PoisonError::into_inner).push((position, found));
+    }
+
+    /// Adds these entries of the directory at `path`.
+    fn add_all(
+        &self,
+        mut to: FoundDirectory,
+        path: &Path,
+        entries: &[(OsString, FileType)],
+        base: &Base,
+    ) -> Result<FoundDirectory, ScanError> {
+        let opened =
+            rustix::fs::open(path, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
+        let directory = opened.map_err(|error| ScanError::io(path)(error.into()))?;
+        to.leaves.reserve(entries.len());
+        to.files.reserve(entries.len());
+        for (name, kind) in entries {
+            let location =
+                Location { directory: directory.as_fd(), name: name.as_ref(), path: &path.join(name) };
+            self.add(&mut to, name, location, *kind, base)?;
+        }
+        Ok(to)
+    }
+
+    /// Adds an entry that is no directory. `name` is its name in the tree.
+    fn add(
+        &self,
+        to: &mut FoundDirectory,
+        name: &OsStr,
+        location: Location<'_>,
+        kind: FileType,
+        base: &Base,
+    ) -> Result<(), ScanError> {
+        let (path, place) = (location.path, || to.place.join(name));
+        let leaf = if kind.is_file() {
+            let found = self.file(location)?;
+            let ScannedFile { digest, stat, .. } = found.file;
+            if self.withheld.iter().any(|other| (other.dev, other.ino) == (stat.dev, stat.ino)) {
+                return Ok(());
+            }
+            to.files.push(found);
+            Ok(EntryKind::File { digest, size: stat.size, mode: FileMode::of(stat.mode) })
+        } else if kind.is_symlink() {
+            let place = place();
+            let target = link::target(&base.root, place.strip_prefix(&base.place).unwrap_or(&place), path);
+            target.map(|target| EntryKind::Symlink { target }).inspect(|_| to.links.push(path.into()))
+        } else {
+            Err(ScanError::Special(path.into()))
+        };
+        match leaf {
+            Ok(leaf) => {
+                let name =
+                    Name::new(name.as_bytes()).map_err(|source| ScanError::Name { path: place(), source })?;
+                to.leaves.push((name, leaf));
+            }
+            Err(error @ (ScanError::Leaves { .. } | ScanError::Special(_))) if !base.is_placed => {
+                to.unsent.push((place(), error.to_string()));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Finds the digest of a file: in the cache, or by reading it.
+    fn file(&self, location: Location<'_>) -> Result<FoundFile, ScanError> {
+        let (began, path) = (unix_nanos(), location.path.to_owned());
+        let stat =
+            if self.cache.is_empty() { None } else { location.stat().map_err(ScanError::io(&path))? };
+        let (digest, stat, content, read) = match stat.and_then(|stat| Some((self.cache.get(&stat)?, stat))) {
+            Some((digest, stat)) => (digest, stat, None, false),
+            None => {
+                let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+                let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
+                let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
+                let Content { digest, stat, is_in_buffer } = file::digest(location, &mut block[..BUFFER])?;
+                let take = |left: u64| left.checked_sub(stat.size);
+                let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
+                let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
+                blocks().push(block);
+                (digest, stat, content, true)
+            }
+        };
+        let day = StatRecord::settled(stat, digest, began).map(|record| record.day);
+        Ok(FoundFile { file: ScannedFile { path, digest, stat, settled: day.is_some() }, content, read, day })
+    }
+}
+
+/// Returns the entries of a directory, sorted by name, without [`LEFT_OUT`].
+fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
+    let mut entries = Vec::new();
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        if !LEFT_OUT.iter().any(|left_out| name == *left_out) {
+            entries.push((name, entry.file_type()?));
+        }
+    }
+    entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(entries)
+}

@@ -1,0 +1,98 @@
+//! The way of a client's packs from its link to the input store.
+//!
+//! Packs wait here, because the store's pace varies: a pack of 500 small files takes far longer to lay out than to
+//! receive, and the network would stand idle meanwhile. The next pack is unpacked while one is written.
+
+use std::sync::Arc;
+
+use actix::Addr;
+use flotilla_messages::inputs::Pack;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use super::input_store::InputStore;
+use super::store_requests::{Put, StoreError, StoredPack};
+use crate::net::link::LinkId;
+
+/// The compressed bytes that may wait, for each client.
+const ROOM: usize = 6 << 20;
+/// The bytes that a pack counts as at least, which limits the number of tiny ones.
+const LEAST: usize = 64 << 10;
+
+/// The entrance of the way. Clones share it.
+#[derive(Clone)]
+pub struct Intake {
+    room: Arc<Semaphore>,
+    packs: mpsc::UnboundedSender<(Pack, OwnedSemaphorePermit)>,
+}
+
+/// The packs that wait, in the order of their arrival.
+pub struct WaitingPacks(mpsc::UnboundedReceiver<(Pack, OwnedSemaphorePermit)>);
+
+impl Intake {
+    /// Creates an empty intake, and its other end.
+    pub fn new() -> (Self, WaitingPacks) {
+        let (packs, waiting) = mpsc::unbounded_channel();
+        (Self { room: Arc::new(Semaphore::new(ROOM)), packs }, WaitingPacks(waiting))
+    }
+
+    /// Adds a pack, once there is room for it. It is dropped if the other end is gone.
+    pub async fn add(self, pack: Pack) {
+        let size = pack.data.len().clamp(LEAST, ROOM) as u32;
+        if let Ok(permit) = self.room.acquire_many_owned(size).await {
+            let _ = self.packs.send((pack, permit));
+        }
+    }
+}
+
+impl WaitingPacks {
+    /// Stores the packs for this job, and tells the result of each. Ends when the intake is gone.
+    pub async fn store(
+        mut self,
+        job: LinkId,
+        inputs: Addr<InputStore>,
+        tell: impl Fn(Result<StoredPack, StoreError>),
+    ) {
+        let (unpacked, mut ready) = mpsc::channel(1);
+        let unpacking = async move {
+            while let Some((pack, _room)) = self.0.recv().await {
+                let unpack = move || pack.unpack().map(|unpacked| Put { job, pack, unpacked });
+                // The receiver lives as long as this does.
+                let _ = unpacked.send(tokio::task::spawn_blocking(unpack).await).await;
+            }
+        };
+        let storing = async {
+            while let Some(put) = ready.recv().await {
+                tell(match put {
+                    Ok(Ok(put)) => inputs.send(put).await.unwrap_or(Err(StoreError::Stopped)),
+                    Ok(Err(error)) => Err(error.into()),
+                    Err(_) => Err(StoreError::Stopped),
+                });
+            }
+        };
+        tokio::join!(unpacking, storing);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn a_client_waits_while_the_intake_is_full_of_large_or_of_tiny_packs() {
+        for (size, fitting) in [(1 << 20, 6), (1, 96)] {
+            let (intake, mut waiting) = Intake::new();
+            let is_added = || {
+                let adding = pin!(intake.clone().add(Pack { unpacked: 1, data: vec![0; size] }));
+                adding.poll(&mut Context::from_waker(Waker::noop())).is_ready()
+            };
+            assert_eq!((0..200).take_while(|_| is_added()).count(), fitting);
+            drop(waiting.0.try_recv().unwrap());
+            assert_eq!([is_added(), is_added()], [true, false]);
+            drop(waiting);
+            assert!((0..200).all(|_| is_added()), "the link of a session that is over is read on");
+        }
+    }
+}
