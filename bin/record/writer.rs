@@ -23,7 +23,7 @@ use super::file::RecordFile;
 /// The pause after lines were written. To wake a thread and write for each event would cost more than all the rest.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The number of events that may wait for the encoder.
-const WAITING: usize = 1024;
+const WAITING: usize = 256;
 /// The size in bytes from which lines are passed on although more events are waiting.
 const BATCH: usize = 64 << 10;
 /// The size in bytes of the lines that may wait for the reader of `--events`.

@@ -14,7 +14,7 @@ use flotilla_suites::{
 use crate::record::RecordStore;
 use crate::report::{Console, random_order};
 use crate::runner::again::{self, Deadline, Round, SelectedCases};
-use crate::runner::cli::{Cli, command_line};
+use crate::runner::cli::Cli;
 use crate::runner::config::{self, RunnerConfig, Sources};
 use crate::runner::data::Lacking;
 use crate::runner::debugger;
@@ -30,7 +30,7 @@ use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
 use crate::runner::unstarted::Unstarted;
-use crate::runner::{choosing, list, node, overview, rerun, subcommand};
+use crate::runner::{choosing, list, node, overview, subcommand};
 
 /// Runs the command line. Returns the exit code.
 pub fn main(cli: Cli) -> u8 {
@@ -380,7 +380,7 @@ fn once(
             coverage_dir: options.coverage_dir,
         })),
         is_lacking: left_out::exit_code(&tree, settings, 0) != 0,
-        rerun: rerun::command(command_line()),
+        rerun: cli.rerun.clone(),
     })?;
     Ok(left_out::exit_code(&tree, settings, code))
 }

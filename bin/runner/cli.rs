@@ -7,6 +7,7 @@ use clap::Parser;
 
 use crate::manual;
 use crate::record::RunRef;
+use crate::report::Rerun;
 use crate::runner::build_flags::BuildFlags;
 use crate::runner::builds::Builds;
 use crate::runner::choosing::Choosing;
@@ -145,6 +146,10 @@ options! {
         /// Whether this is the command line of `runner peers`.
         [none] #[arg(skip)]
         pub shows_peers: bool,
+
+        /// How to run the failed tests of this command line again.
+        [none] #[arg(skip)]
+        pub rerun: Option<Rerun>,
 
         /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
         [harmless] #[arg(long, help_heading = "Output")]

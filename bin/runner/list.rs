@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
 
 use flotilla_messages::quoted::typed;
 use flotilla_messages::{
@@ -17,6 +19,9 @@ use crate::printable::for_stdout;
 use crate::report;
 use crate::runner::printed_names::PrintedNames;
 use crate::runner::settings::ListFormat;
+
+/// The number of tests that pass from the thread that lists them to the one that prints them at a time.
+const BATCH: usize = 1024;
 
 /// One line of `--list-format json`.
 #[derive(Serialize)]
@@ -163,14 +168,33 @@ pub fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io:
         };
         listed.skipped.is_none() && keys.contains(&history_key(&id))
     };
-    let mut line = String::new();
-    for listed in tree.listing().filter(wanted) {
-        match format {
-            ListFormat::Text => text(tree, &listed, &mut line, &mut out)?,
-            ListFormat::Json => json(tree, &listed, &mut out)?,
+    let mut listing = tree.listing().filter(wanted);
+    match format {
+        ListFormat::Text => {
+            let mut line = String::new();
+            ahead(listing, |listed| text(tree, &listed, &mut line, &mut out))?;
         }
+        // Not ahead: a case is made from the source that the listing has just read.
+        ListFormat::Json => listing.try_for_each(|listed| json(tree, &listed, &mut out))?,
     }
     out.flush()
+}
+
+/// Calls `print` with each test, while another thread lists the next ones: for test262, both take about as long.
+fn ahead(
+    mut listing: impl Iterator<Item = Listed> + Send,
+    print: impl FnMut(Listed) -> io::Result<()>,
+) -> io::Result<()> {
+    thread::scope(|scope| {
+        let (batches, listed) = mpsc::sync_channel(4);
+        let list = move || {
+            let all = std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
+            // This fails only after `print` has.
+            let _ = all.take_while(|batch| !batch.is_empty()).try_for_each(|batch| batches.send(batch));
+        };
+        thread::Builder::new().name("lister".into()).spawn_scoped(scope, list)?;
+        listed.into_iter().flatten().try_for_each(print)
+    })
 }
 
 /// Prints the name of a test. `line` is kept for its allocation.

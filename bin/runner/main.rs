@@ -3,13 +3,13 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::Parser;
 use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches};
 use flotilla_actors::execution::process::keep_descriptors;
 
 use crate::helper_process;
 use crate::runner::cli::{Cli, command_line};
-use crate::runner::{app, commands, logging, subcommand};
+use crate::runner::{app, commands, logging, rerun, subcommand};
 
 /// Runs a command line, given without the program's name.
 pub fn main(words: Vec<OsString>) -> ExitCode {
@@ -25,7 +25,7 @@ pub fn main(words: Vec<OsString>) -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    match Cli::try_parse_from(command_line()) {
+    match parse() {
         Ok(cli) => {
             logging::start();
             ExitCode::from(app::main(cli))
@@ -37,6 +37,15 @@ pub fn main(words: Vec<OsString>) -> ExitCode {
         }
         Err(error) => error.exit(),
     }
+}
+
+/// Parses the command line of a run.
+fn parse() -> Result<Cli, clap::Error> {
+    let (mut command, words) = (Cli::command(), command_line());
+    let mut matches = command.try_get_matches_from_mut(&words)?;
+    let rerun = words.into_iter().next().map(|program| rerun::command(program, &command, &matches));
+    let cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+    Ok(Cli { rerun, ..cli })
 }
 
 fn is_long_help(word: &OsString) -> bool {

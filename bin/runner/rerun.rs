@@ -4,11 +4,11 @@ use std::ffi::{OsStr, OsString};
 use std::num::NonZeroU64;
 
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, CommandFactory};
+use clap::{Arg, ArgAction, ArgMatches, Command};
 use flotilla_messages::shell_words;
 
 use crate::report::Rerun;
-use crate::runner::cli::{Cli, is_run};
+use crate::runner::cli::is_run;
 use crate::runner::run::MAX_FAILURES;
 
 /// The headings of options that the command leaves out. The others choose the tree, the engine, and how tests run.
@@ -21,20 +21,16 @@ const LIMIT: &str = "exit_after_n_failures";
 /// The maximum length of the TESTS that it repeats, in bytes. Without them, it also runs tests that failed in earlier runs.
 const MAX_TESTS_LEN: usize = 4000;
 
-/// Returns the command for a run that was started with these words; the first is the program. `None` if they are no
-/// command line of a run.
-pub fn command(words: impl IntoIterator<Item = OsString>) -> Option<Rerun> {
-    let words: Vec<OsString> = words.into_iter().collect();
-    let mut cli = Cli::command();
-    let matches = cli.try_get_matches_from_mut(&words).ok()?;
-    let mut again = vec![words.first()?.clone()];
+/// Returns the command for a run of `program` whose arguments gave these matches of `cli`.
+pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun {
+    let mut again = vec![program];
     let given = |arg: &&Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
     let counts = |arg: &&Arg| {
         let heading = arg.get_help_heading().unwrap_or_default();
         let id = arg.get_id().as_str();
         !arg.is_positional() && !HEADINGS.contains(&heading) && !OPTIONS.contains(&id) && id != LIMIT
     };
-    again.extend(cli.get_arguments().filter(given).filter(counts).flat_map(|arg| option(arg, &matches)));
+    again.extend(cli.get_arguments().filter(given).filter(counts).flat_map(|arg| option(arg, matches)));
     let before = again.len();
     again.push("--rerun-failed".into());
     let tests: Vec<&OsStr> = matches.get_raw("tests").into_iter().flatten().collect();
@@ -53,7 +49,7 @@ pub fn command(words: impl IntoIterator<Item = OsString>) -> Option<Rerun> {
     };
     let (command, unlimited) = (with_limit(given), with_limit(Some(0)));
     let limit = NonZeroU64::new(given.unwrap_or(MAX_FAILURES));
-    Some(Rerun { command, is_exact, limit, unlimited })
+    Rerun { command, is_exact, limit, unlimited }
 }
 
 /// Returns an option with its values, as words.
@@ -90,7 +86,16 @@ pub fn option(arg: &Arg, matches: &ArgMatches) -> Vec<OsString> {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory;
+
     use super::*;
+    use crate::runner::cli::Cli;
+
+    fn command(words: impl IntoIterator<Item = OsString>) -> Option<Rerun> {
+        let (mut cli, words) = (Cli::command(), Vec::from_iter(words));
+        let matches = cli.try_get_matches_from_mut(&words).ok()?;
+        Some(super::command(words[0].clone(), &cli, &matches))
+    }
 
     #[test]
     fn every_option_with_an_optional_value_is_read_back() {
@@ -172,7 +177,6 @@ mod tests {
             ]),
             "runner '--extra-flags=--a b' --extra-flags c --isolates --rerun-failed"
         );
-        assert_eq!(command(["runner", "--no-such-option"].map(OsString::from)), None);
     }
 
     /// Regression: after a run of 11 TESTS, the command ran everything that had ever failed.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use flotilla_messages::Program;
 
@@ -56,7 +57,7 @@ impl Description {
             detected: ground.build.detected(),
             variants: Vec::new(),
             engine: shown(&shell),
-            main_engine: main_engine(options, &shell),
+            main_engine: main_engine(options, &shell, &OnceLock::new()),
             suites: Vec::new(),
             dialect: ground.detected.to_string(),
             assumed: ground.detected.assumed,
@@ -84,7 +85,11 @@ impl Description {
                 none if none.is_empty() => "programs of their own".into(),
                 engines => engines,
             },
-            main_engine: main_engine(&run.options, &run.program(run.dialect.shell)),
+            main_engine: main_engine(
+                &run.options,
+                &run.program(run.dialect.shell),
+                &run.has_only_custom_suites,
+            ),
             suites: suites.map(String::from).collect(),
             dialect: run.detected.to_string(),
             assumed: run.detected.assumed,
@@ -104,9 +109,11 @@ fn has_product(options: &Options, has_runner: bool, detected: &Detected, build: 
 }
 
 /// Names the engine that runs scripts. `shell` is what would run them.
-fn main_engine(options: &Options, shell: &Program) -> String {
+fn main_engine(options: &Options, shell: &Program, only_custom: &OnceLock<bool>) -> String {
     match options.shell {
-        Shell::FromTree if has_only_custom_suites(&options.root) => "custom suites".into(),
+        Shell::FromTree if *only_custom.get_or_init(|| has_only_custom_suites(&options.root)) => {
+            "custom suites".into()
+        }
         _ => shown(shell),
     }
 }

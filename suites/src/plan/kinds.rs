@@ -64,7 +64,8 @@ pub fn is_root(dir: &Path) -> bool {
 
 /// Returns whether a directory is the root of a tree all of whose suites are described by a `suite.toml`.
 pub fn has_only_custom_suites(dir: &Path) -> bool {
-    CustomLoader::is_root(dir) && !is_node(dir) && !Test262Loader::is_root(dir) && !V8Loader::is_root(dir)
+    // In a tree of V8, the first check ends at the first suite.
+    !V8Loader::is_root(dir) && !Test262Loader::is_root(dir) && !is_node(dir) && CustomLoader::is_root(dir)
 }
 
 /// Returns whether the directory `suites`, which contains a tree's suites, has one called `name`. Looks only at which

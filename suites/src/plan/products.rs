@@ -282,6 +282,11 @@ impl Products {
         self.trees().find_map(|tree| tree.nothing_left()).map_or(Ok(()), Err)
     }
 
+    /// Returns whether any test is to run. Lists tests up to the first one.
+    pub fn has_tests(&self) -> bool {
+        self.listing().any(|listed| listed.skipped.is_none())
+    }
+
     /// Returns a test's stable id without making its case, or `None` if there is no such test.
     pub fn stable_id(&self, id: CaseId) -> Option<String> {
         let (product, _, own) = self.parts(id);

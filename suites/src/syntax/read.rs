@@ -6,6 +6,8 @@ use std::path::Path;
 
 /// The size of the largest file that is read, in bytes: far more than the source of any test.
 const LIMIT: u64 = 64 << 20;
+/// The number of bytes that [`read_in_pieces`] reads at a time.
+const PIECE: usize = 16 << 10;
 
 /// Returns the metadata of a regular file.
 ///
@@ -21,17 +23,48 @@ pub fn regular(path: &Path) -> io::Result<Metadata> {
 /// # Errors
 /// As [`regular`], or a file of more than 64 MiB.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let found = regular(path)?;
-    let mut bytes = Vec::new();
-    if found.len() <= LIMIT {
-        bytes.reserve_exact(usize::try_from(found.len()).unwrap_or_default());
-        // A file may grow, or say that it is empty and never end.
-        File::open(path)?.take(LIMIT + 1).read_to_end(&mut bytes)?;
-    }
-    if found.len().max(bytes.len() as u64) > LIMIT {
-        return Err(io::Error::other(format!("it is larger than {} MiB", LIMIT >> 20)));
-    }
+    let size = regular(path)?.len();
+    check_size(size)?;
+    let mut bytes = Vec::with_capacity(size as usize);
+    // A file may grow, or say that it is empty and never end.
+    File::open(path)?.take(LIMIT + 1).read_to_end(&mut bytes)?;
+    check_size(bytes.len() as u64)?;
     Ok(bytes)
+}
+
+/// Calls `take` with the bytes of a regular file, without holding all of a large one in memory. `cut` returns how many of
+/// the bytes that were read `take` may get; the others come again with the next ones. The last call gets the rest.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_in_pieces(
+    path: &Path,
+    cut: impl Fn(&[u8]) -> usize,
+    mut take: impl FnMut(&[u8]),
+) -> io::Result<()> {
+    let size = regular(path)?.len();
+    check_size(size)?;
+    let mut file = File::open(path)?.take(LIMIT + 1);
+    let mut bytes = Vec::with_capacity(PIECE.min(size as usize));
+    loop {
+        // At least twice as much if nothing could be cut, so that no byte is looked at more than a few times.
+        let wanted = PIECE.max(bytes.len()) as u64;
+        if (file.by_ref().take(wanted).read_to_end(&mut bytes)? as u64) < wanted {
+            check_size(LIMIT + 1 - file.limit())?;
+            take(&bytes);
+            return Ok(());
+        }
+        let end = cut(&bytes);
+        take(&bytes[..end]);
+        bytes.drain(..end);
+    }
+}
+
+fn check_size(size: u64) -> io::Result<()> {
+    match size > LIMIT {
+        true => Err(io::Error::other(format!("it is larger than {} MiB", LIMIT >> 20))),
+        false => Ok(()),
+    }
 }
 
 /// Returns the bytes of a regular file, or `None` if nothing has this path.

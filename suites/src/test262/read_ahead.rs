@@ -10,16 +10,17 @@ use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::{Negative, Phase};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, open, statat};
 
 use super::frontmatter::Frontmatter;
 use crate::kit::parallel::map_in_parallel;
-use crate::syntax::read::{read, regular};
+use crate::syntax::read::read;
 
 /// Fewer tests are read sooner than the file.
 const FEWEST: usize = 256;
@@ -51,9 +52,9 @@ impl ReadAhead {
         let text = file.as_deref().and_then(load).unwrap_or_default();
         let mut all = Self { lines: HashMap::with_capacity(names.len()), text: String::new() };
         all.extend(text);
-        let new_line = |name: &str| {
+        let new_line = |name: &str, opened: &mut OpenDirectory| {
             let known = all.line(name);
-            match facts(&dir.join([name, ".js"].concat()), known, texts) {
+            match facts(dir, &[name, ".js"].concat(), opened, known, texts) {
                 Some(Cow::Borrowed(_)) => None,
                 // An empty line is not decoded.
                 found => Some([name, "\t", &found.unwrap_or_default(), "\n"].concat()),
@@ -62,7 +63,8 @@ impl ReadAhead {
         let chunks: Vec<_> = names.chunks(AT_A_TIME).collect();
         let outdated = map_in_parallel(&chunks, THREADS, |_, names| {
             let fit_in_a_line = names.iter().filter(|name| !name.bytes().any(|byte| byte < b' '));
-            fit_in_a_line.filter_map(|name| new_line(name)).collect::<String>()
+            let mut opened = OpenDirectory::default();
+            fit_in_a_line.filter_map(|name| new_line(name, &mut opened)).collect::<String>()
         });
         let before = all.text.len();
         all.extend(outdated.concat());
@@ -106,29 +108,49 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Returns `known` if it is valid, or else reads the test.
-fn facts<'a>(path: &Path, known: Option<&'a str>, texts: &[&str]) -> Option<Cow<'a, str>> {
+/// The directory of the latest test. Neighbours share it, and the kernel need not walk its path again.
+#[derive(Default)]
+struct OpenDirectory(Option<(String, OwnedFd)>);
+
+impl OpenDirectory {
+    /// Returns the metadata of a regular file below `dir`.
+    fn stat(&mut self, dir: &Path, file: &str) -> Option<Stat> {
+        let (parent, name) = file.rsplit_once('/').unwrap_or(("", file));
+        if self.0.as_ref().is_none_or(|(open, _)| open != parent) {
+            let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+            self.0 = Some((parent.into(), open(dir.join(parent), flags, Mode::empty()).ok()?));
+        }
+        let stat = statat(&self.0.as_ref()?.1, name, AtFlags::empty()).ok()?;
+        FileType::from_raw_mode(stat.st_mode).is_file().then_some(stat)
+    }
+}
+
+/// Returns `known` if it is valid, or else reads the test, which is `file` below `dir`.
+fn facts<'a>(
+    dir: &Path,
+    file: &str,
+    opened: &mut OpenDirectory,
+    known: Option<&'a str>,
+    texts: &[&str],
+) -> Option<Cow<'a, str>> {
     let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()?;
-    let it = regular(path).ok()?;
-    let stamp = hash((
-        it.dev(),
-        it.ino(),
-        it.size(),
-        it.mode(),
-        [it.mtime(), it.mtime_nsec(), it.ctime(), it.ctime_nsec()],
-    ));
+    let it = opened.stat(dir, file)?;
+    let times = ([it.st_mtime, it.st_ctime], [it.st_mtime_nsec, it.st_ctime_nsec]);
+    let stamp = hash((it.st_dev, it.st_ino, it.st_size, it.st_mode, times));
     let stamp = format!("{stamp:016x}");
     if let Some(known) = known.filter(|known| known.starts_with(&stamp)) {
         return Some(known.into());
     }
-    let source = read(path).ok()?;
+    let source = read(&dir.join(file)).ok()?;
     let found: Vec<&str> = texts
         .iter()
         .copied()
         .filter(|text| memchr::memmem::find(&source, text.as_bytes()).is_some())
         .collect();
     let facts = encode(&Frontmatter::read(&source).ok()?, &found.join(ITEM))?;
-    Some(format!("{}\t{facts}", if it.mtime().max(it.ctime()) < now - SETTLED { &stamp } else { "" }).into())
+    Some(
+        format!("{}\t{facts}", if it.st_mtime.max(it.st_ctime) < now - SETTLED { &stamp } else { "" }).into(),
+    )
 }
 
 /// `None` if the line would not say the same, because a value has a separator.
@@ -143,10 +165,11 @@ fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
 }
 
 fn decode(line: &str) -> Option<(Frontmatter, &str)> {
-    let mut fields = line.split('\t');
-    let mut list = || Some(fields.next()?.split_terminator('\x1f').map(String::from).collect());
+    // For such short fields, a set of characters is found sooner than a single one.
+    let mut fields = line.split(['\t']);
+    let mut list = || Some(fields.next()?.split_terminator(['\x1f']).map(String::from).collect());
     let (flags, features, includes) = (list()?, list()?, list()?);
-    let negative = match fields.next()?.split_once('\x1f') {
+    let negative = match fields.next()?.split_once(['\x1f']) {
         Some((phase, kind)) => Some(Negative { phase: Phase::named(phase)?, kind: kind.into() }),
         None => None,
     };
@@ -176,6 +199,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    fn facts<'a>(path: &Path, known: Option<&'a str>, texts: &[&str]) -> Option<Cow<'a, str>> {
+        super::facts(Path::new("/"), &path.to_str()?[1..], &mut OpenDirectory::default(), known, texts)
+    }
 
     #[test]
     fn a_line_counts_only_with_the_stamp_of_a_file_that_had_settled() {

@@ -76,7 +76,7 @@ impl SuiteKind for Arc<Test262Suite> {
         if !FileKey::unpack(test.key.0).utf8 {
             return Err("its file name is not UTF-8".into());
         }
-        let file = format!("{TESTS}/{}{EXTENSION}", test.name);
+        let file = [TESTS, "/", test.name, EXTENSION].concat();
         if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
             return Ok(Box::new(Test262Prepared::new(self, test.name, file, matter, texts.as_bytes())));
         }

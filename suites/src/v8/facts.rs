@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Expectation, Judge, Outcome, Program};
@@ -98,6 +99,8 @@ pub struct RunFacts {
     pub sanitizer_env: BTreeMap<String, String>,
     /// The time limit in seconds, with all factors that do not depend on the test.
     pub base_timeout: f64,
+    /// Whether all suites of the tree are custom ones, once a description has found that out.
+    pub has_only_custom_suites: OnceLock<bool>,
 }
 
 impl RunFacts {
@@ -123,6 +126,7 @@ impl RunFacts {
             prefix,
             extra_flags,
             extra_d8_flags,
+            has_only_custom_suites: OnceLock::new(),
         })
     }
 

@@ -17,7 +17,7 @@ mod source;
 mod status_words;
 mod suite_config;
 
-pub use build_keys::{Key, Keys, build_keys, false_variables};
+pub use build_keys::{Key, Keys, build_keys, false_variables, unbuilt_variables};
 pub use command_line::{FILE as ORDER_FILE, order};
 pub use factors::{FILES as FACTORS_FILES, factors};
 pub use status_words::{FILE as STATUS_WORDS_FILE, StatusWords, status_words};

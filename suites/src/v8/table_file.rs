@@ -40,7 +40,11 @@ impl TableFile {
         let path = root.join(name);
         let (module, exists) = match read(&path) {
             // Messages name the file relative to the root, as people in the tree do.
-            Ok(bytes) => (Module::read(Path::new(name), &String::from_utf8_lossy(&bytes))?, true),
+            Ok(bytes) => {
+                let text = String::from_utf8(bytes)
+                    .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into());
+                (Module::read(Path::new(name), &text)?, true)
+            }
             Err(e) if e.kind() == io::ErrorKind::NotFound => (Module::default(), false),
             Err(source) => return Err(OpenError::Read { path, source }),
         };

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::kit::error::OpenError;
 use crate::kit::options::Framework;
+use crate::kit::parallel::both;
 use crate::syntax::python::ModuleValue;
 use crate::v8::dialect::{Detected, Dialect, Layout, Part};
 use crate::v8::runner_source::{self, StatusWords};
@@ -91,16 +92,23 @@ impl Tables {
                 not_understood.push(format!("{file}: cannot read {what}; using those of {}", dialect.name));
             }
         };
-        let factors = runner_source::factors(root);
+        // Reading these files is a quarter of a short run. A tree without a base runner has too little for a thread.
+        let tables = || {
+            (
+                open(VARIANTS_FILE),
+                open(STANDARD_RUNNER),
+                open(BUILD_CONFIG),
+                runner_source::factors(root),
+                runner_source::order(root),
+            )
+        };
+        let others = || (open(BASE_RUNNER), runner_source::status_words(root));
+        let ((variants, standard, build, factors, order), (base, status_words)) =
+            if root.join(BASE_RUNNER).exists() { both(tables, others) } else { (tables(), others()) };
         or_known(factors.is_some(), &runner_source::FACTORS_FILES, "the timeout factors");
-        let status_words = runner_source::status_words(root);
         or_known(status_words.is_some(), &[runner_source::STATUS_WORDS_FILE], "the keywords of status files");
-        let order = runner_source::order(root);
         or_known(order.is_some(), &[runner_source::ORDER_FILE], "the order of a command line's parts");
-        let variants = open(VARIANTS_FILE)?;
-        let standard = open(STANDARD_RUNNER)?;
-        let base = open(BASE_RUNNER)?;
-        let build = open(BUILD_CONFIG)?;
+        let (variants, standard, base, build) = (variants?, standard?, base?, build?);
         let all = match variants.variants("ALL_VARIANT_FLAGS")? {
             Some(all) => all,
             None => dialect_variants(dialect),

@@ -18,7 +18,7 @@ use crate::kit::unix_seconds;
 use crate::run::aggregator::Reporter;
 
 /// Verdicts are handed to the thread when there are this many ...
-const BATCH: usize = 4096;
+const BATCH: usize = 1024;
 /// ... or when the first of them has waited this long.
 const WAIT: Duration = Duration::from_secs(3);
 /// Maximum wait for the history thread's messages if no test ran.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::diagnostic::{Diagnostic, Problem};
 use super::expr::{Expr, Kind, parse_tokens};
-use super::token::{Spanned, Token, tokenize};
+use super::token::{Spanned, Token, each_line};
 
 /// The limit of the number of values in the assignments of one module. Sums of sums can double with every line; V8's
 /// tables have some hundreds of values.
@@ -69,25 +69,24 @@ impl Module {
     /// # Errors
     /// Text that cannot be split into statements, because a string is not closed.
     pub fn read(file: &Path, text: &str) -> Result<Self, Diagnostic> {
-        let tokens = tokenize(text).map_err(|problem| problem.located(file, text))?;
         let mut module = Self::default();
         let mut budget = MAX_VALUES;
         // True if the last top-level statement opened a block that runs where it stands, as `if` does and `def` does
         // not.
         let mut in_block = false;
-        for statement in tokens.split_inclusive(|token| token.token == Token::Newline) {
-            let [Spanned { token: Token::Name(name), at }, rest @ ..] = statement else { continue };
+        let read = each_line(text, |statement| {
+            let [Spanned { token: Token::Name(name), at }, rest @ ..] = statement else { return };
             let top_level = *at == 0 || text.as_bytes().get(*at - 1) == Some(&b'\n');
             if top_level {
                 in_block = BLOCKS.contains(name);
             } else if !in_block {
-                continue;
+                return;
             }
-            let Some(change) = Change::of(rest) else { continue };
+            let Some(change) = Change::of(rest) else { return };
             let known = module.values.contains_key(*name) || module.unread.contains_key(*name);
             let begins = top_level && matches!(change, Change::Assign(_));
             if !known && !begins {
-                continue;
+                return;
             }
             let value = match top_level {
                 true => module.changed(name, &change, *at, &mut budget),
@@ -105,7 +104,8 @@ impl Module {
                     module.unread.insert((*name).into(), problem.located(file, text));
                 }
             }
-        }
+        });
+        read.map_err(|problem| problem.located(file, text))?;
         Ok(module)
     }
 

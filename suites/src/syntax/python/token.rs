@@ -39,7 +39,7 @@ const LONG_OPS: [&str; 18] = [
 /// # Errors
 /// A string that is not closed.
 pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
-    tokens(text, true)
+    all_tokens(text, true)
 }
 
 /// Returns all tokens of a Python 2 program, where `\u` in a string is not an escape.
@@ -47,21 +47,41 @@ pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
 /// # Errors
 /// As [`tokenize`].
 pub fn tokenize_python2(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
-    tokens(text, false)
+    all_tokens(text, false)
 }
 
-fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
+/// Calls `take` with the tokens of each logical line, up to its [`Token::Newline`] or [`Token::End`]. Keeps only one
+/// line in memory.
+///
+/// # Errors
+/// As [`tokenize`], after the lines before the problem.
+pub fn each_line<'a>(text: &'a str, mut take: impl FnMut(&[Spanned<'a>])) -> Result<(), Problem> {
+    lines(text, true, &mut |line| take(line))
+}
+
+fn all_tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
     // Enough for most files: growing would copy them all.
-    let mut tokens: Vec<Spanned<'_>> = Vec::with_capacity((text.len() / 6).min(1 << 16));
+    let mut tokens = Vec::with_capacity((text.len() / 6).min(1 << 16));
+    lines(text, unicode, &mut |line| tokens.append(line))?;
+    Ok(tokens)
+}
+
+fn lines<'a>(
+    text: &'a str,
+    unicode: bool,
+    take: &mut dyn FnMut(&mut Vec<Spanned<'a>>),
+) -> Result<(), Problem> {
+    let mut tokens = Vec::new();
     let mut depth = 0_usize;
     let mut at = 0;
     while let Some(c) = text[at..].chars().next() {
         let rest = &text[at..];
         match c {
             '\n' => {
-                let open = matches!(tokens.last(), Some(Spanned { token, .. }) if *token != Token::Newline);
-                if depth == 0 && open {
+                if depth == 0 && !tokens.is_empty() {
                     tokens.push(Spanned { token: Token::Newline, at });
+                    take(&mut tokens);
+                    tokens.clear();
                 }
                 at += 1;
             }
@@ -74,8 +94,7 @@ fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
             }
             c if c.is_whitespace() || c == '\u{feff}' => at += c.len_utf8(),
             c if c.is_alphabetic() || c == '_' || c == '"' || c == '\'' => {
-                let word =
-                    rest.find(|c: char| !(c.is_alphanumeric() || c == '_')).map_or(rest, |end| &rest[..end]);
+                let word = word(rest);
                 if rest[word.len()..].starts_with(['"', '\''])
                     && let Some(raw) = string_prefix(word)
                 {
@@ -110,7 +129,16 @@ fn tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
         }
     }
     tokens.push(Spanned { token: Token::End, at });
-    Ok(tokens)
+    take(&mut tokens);
+    Ok(())
+}
+
+/// Returns the letters, digits and underscores at the start of `text`.
+fn word(text: &str) -> &str {
+    // Bytes are quicker, and nearly all names are ASCII.
+    let ascii = text.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
+    let others = text[ascii..].find(|c: char| !(c.is_alphanumeric() || c == '_'));
+    others.map_or(text, |end| &text[..ascii + end])
 }
 
 /// Returns whether the string is raw if `word` is a valid prefix of a string literal. Formatted strings are code, not

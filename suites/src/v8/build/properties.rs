@@ -12,7 +12,7 @@ use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
 use crate::v8::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
 use crate::v8::mode::{Mode, classic_mode, unknown_mode};
-use crate::v8::runner_source::{Key, Keys, build_keys};
+use crate::v8::runner_source::{Key, Keys, build_keys, unbuilt_variables};
 
 /// Status variables that the configurations of classic trees do not contain. There, they are set by options of the
 /// runner.
@@ -203,7 +203,9 @@ impl Build {
             Keys::Every { unbuilt, .. } => {
                 let cpus = ["arch", "current_cpu", "target_cpu", "v8_current_cpu", "v8_target_cpu"];
                 let texts = cpus.into_iter().map(|name| (name.to_owned(), arch.as_str().into()));
-                let flags = unbuilt.iter().map(|(name, value)| (name.clone(), (*value).into()));
+                let flags = unbuilt_variables(&options.root, unbuilt)
+                    .into_iter()
+                    .map(|(name, value)| (name, value.into()));
                 texts.chain([("mips_arch_variant".to_owned(), "".into())]).chain(flags).collect()
             }
         };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::source::{between, text, tokens};
+use super::source::{between, function, text, tokens};
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::{ConfigKey, ConfigKeys, Dialect};
 
@@ -42,8 +42,8 @@ pub enum Keys {
     Every {
         /// The keys without which V8's runner does not start.
         required: &'static [&'static str],
-        /// The variables that are assumed if there is no build, with their values.
-        unbuilt: Vec<(String, bool)>,
+        /// The variables that the dialect assumes if there is no build, with their values; see [`unbuilt_variables`].
+        unbuilt: &'static [(&'static str, bool)],
     },
 }
 
@@ -59,22 +59,12 @@ const UNBUILT_VALUES: [(&str, bool); 3] =
 
 /// Returns the keys that a tree's runner reads, or those of its dialect if the tree has no such code.
 pub fn build_keys(root: &Path, dialect: &Dialect) -> Keys {
-    let texts = CONFIG_FILES.map(|file| text(root, file));
-    let [_, base_runner] = &texts;
-    let config = texts.iter().flatten().find(|text| text.contains("class BuildConfig"));
     match dialect.build.keys {
-        ConfigKeys::Every { required, unbuilt } => {
-            let mut unbuilt: Vec<_> =
-                unbuilt.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
-            // Even without a build, status files may name keys that only the tree's own version has.
-            for name in gn_keys(&text(root, BUILD_GN).unwrap_or_default()) {
-                if !unbuilt.iter().any(|(known, _)| *known == name) && !is_text(&name) {
-                    unbuilt.push((name, false));
-                }
-            }
-            Keys::Every { required, unbuilt }
-        }
+        ConfigKeys::Every { required, unbuilt } => Keys::Every { required, unbuilt },
         ConfigKeys::Named(known) => {
+            let texts = CONFIG_FILES.map(|file| text(root, file));
+            let [_, base_runner] = &texts;
+            let config = texts.iter().flatten().find(|text| text.contains("class BuildConfig"));
             let found = config.map(|config| keys(config, base_runner.as_deref().unwrap_or_default()));
             Keys::Named(
                 found
@@ -83,6 +73,18 @@ pub fn build_keys(root: &Path, dialect: &Dialect) -> Keys {
             )
         }
     }
+}
+
+/// Returns the variables of a tree without a build: the `known` ones, and the keys that only the tree's own version has,
+/// since status files may name those as well.
+pub fn unbuilt_variables(root: &Path, known: &[(&str, bool)]) -> Vec<(String, bool)> {
+    let mut unbuilt: Vec<_> = known.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
+    for name in gn_keys(&text(root, BUILD_GN).unwrap_or_default()) {
+        if !unbuilt.iter().any(|(known, _)| *known == name) && !is_text(&name) {
+            unbuilt.push((name, false));
+        }
+    }
+    unbuilt
 }
 
 /// Whether the values of a key are strings.
@@ -109,13 +111,7 @@ fn gn_keys(build_gn: &str) -> Vec<String> {
 /// `_get_statusfile_variables`. Fuzzers set some of them.
 pub fn false_variables(root: &Path) -> Vec<String> {
     let text = text(root, BASE_RUNNER).unwrap_or_default();
-    let tokens = tokens(&text);
-    let method = [Token::Name("def"), Token::Name("_get_statusfile_variables"), Token::Op("(")];
-    let Some(start) = tokens.windows(method.len()).position(|window| window == method) else {
-        return Vec::new();
-    };
-    let body = &tokens[start + method.len()..];
-    let body = &body[..body.iter().position(|token| *token == Token::Name("def")).unwrap_or(body.len())];
+    let body = &function(&text, "_get_statusfile_variables").unwrap_or_default();
     let table = between(body, &[Token::Name("return"), Token::Op("{")])
         .or_else(|| between(body, &[Token::Name("update"), Token::Op("("), Token::Op("{")]));
     let mut found = Vec::new();
@@ -258,6 +254,7 @@ mod tests {
         std::fs::write(root.path().join(BUILD_GN), gn).unwrap();
         assert_eq!(gn_keys(gn), ["current_cpu", "asan", "brand_new"]);
         let Keys::Every { unbuilt, .. } = build_keys(root.path(), &NEWEST) else { panic!() };
+        let unbuilt = unbuilt_variables(root.path(), unbuilt);
         assert_eq!(unbuilt.iter().filter(|(name, _)| name == "asan").count(), 1);
         assert_eq!(unbuilt.last(), Some(&("brand_new".into(), false)), "no text, and none twice");
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::source::{text, tokens};
+use super::source::{function, text};
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::Part;
 
@@ -12,10 +12,9 @@ pub const FILE: &str = "tools/testrunner/objects/testcase.py";
 /// Returns the order of a command line's parts, if the tree has a runner that can be read.
 pub fn order(root: &Path) -> Option<Vec<Part>> {
     let text = text(root, FILE)?;
-    let tokens = tokens(&text);
     // In V8 13, the flags have a method of their own. The method of the parameters calls it after the files.
-    parts(&tokens, "_get_cmd_params").or_else(|| {
-        let mut parts = parts(&tokens, "get_flags")?;
+    parts(&text, "_get_cmd_params").or_else(|| {
+        let mut parts = parts(&text, "get_flags")?;
         parts.retain(|part| *part != Part::Files);
         parts.insert(0, Part::Files);
         Some(parts)
@@ -23,10 +22,8 @@ pub fn order(root: &Path) -> Option<Vec<Part>> {
 }
 
 /// Returns the parts that a method concatenates.
-fn parts(tokens: &[Token<'_>], method: &str) -> Option<Vec<Part>> {
-    let start = tokens.windows(2).position(|two| two == [Token::Name("def"), Token::Name(method)])?;
-    let body = &tokens[start + 2..];
-    let end = body.iter().position(|token| *token == Token::Name("def")).unwrap_or(body.len());
+fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
+    let body = function(text, method)?;
     let known = |token: &Token<'_>| match token {
         Token::Name("_get_files_params") => Some(Some(Part::Files)),
         Token::Name("_get_random_seed_flags") => Some(Some(Part::Seed)),
@@ -40,7 +37,7 @@ fn parts(tokens: &[Token<'_>], method: &str) -> Option<Vec<Part>> {
         _ => None,
     };
     // If a part is unknown, so is the order.
-    let mut parts: Vec<Part> = body[..end].iter().filter_map(known).collect::<Option<_>>()?;
+    let mut parts: Vec<Part> = body.iter().filter_map(known).collect::<Option<_>>()?;
     // Until V8 6.6 the seed was one of the shell's own flags.
     if !parts.contains(&Part::Seed) {
         parts.insert(0, Part::Seed);
@@ -122,7 +119,7 @@ mod tests {
         fn any_text_is_read_or_not(words in prop::collection::vec(prop::sample::select(WORDS.as_slice()), 0..40)) {
             let text = words.join(" ");
             for method in ["_get_cmd_params", "get_flags"] {
-                if let Some(parts) = parts(&tokens(&text), method) {
+                if let Some(parts) = parts(&text, method) {
                     prop_assert!(parts.contains(&Part::Seed) && parts.len() > 6);
                 }
             }

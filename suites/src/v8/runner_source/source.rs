@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use memchr::memmem;
+
 use crate::syntax::python::token::{Spanned, Token, tokenize};
 use crate::syntax::read::read;
 
@@ -14,6 +16,22 @@ pub fn text(root: &Path, file: &str) -> Option<String> {
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
     let spanned: Vec<Spanned<'_>> = tokenize(text).unwrap_or_default();
     spanned.into_iter().map(|spanned| spanned.token).filter(|token| *token != Token::Newline).collect()
+}
+
+/// Returns the tokens of the first function with this name, from its `(` to the next definition. Only that part of the
+/// text is tokenized, which is a small one in V8's runner.
+pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
+    let begins_line =
+        |at: &usize| text[..*at].trim_end_matches([' ', '\t']).chars().next_back().is_none_or(|c| c == '\n');
+    let mut definitions = memmem::find_iter(text.as_bytes(), "def ").filter(begins_line);
+    let parameters = |at: usize| {
+        text[at + "def ".len()..]
+            .trim_start()
+            .strip_prefix(name)
+            .filter(|rest| rest.trim_start().starts_with('('))
+    };
+    let start = text.len() - definitions.find_map(parameters)?.len();
+    Some(tokens(&text[start..definitions.find(|at| *at > start).unwrap_or(text.len())]))
 }
 
 /// Returns the tokens between `opening`, which ends with a bracket, and the bracket that closes it.
@@ -34,6 +52,19 @@ pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &[Token<'_>]) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_function_ends_at_the_next_definition() {
+        let text = "# def b(no)\nclass A:\n  def bb(): 1\n  def b(): undef ()\n  def c(): 3";
+        let [open, close, colon] = ["(", ")", ":"].map(Token::Op);
+        let head = [open.clone(), close.clone(), colon];
+        assert_eq!(
+            function(text, "b").unwrap(),
+            [&head[..], &[Token::Name("undef"), open, close, Token::End]].concat()
+        );
+        assert_eq!(function(text, "c").unwrap(), [&head[..], &[Token::Number("3"), Token::End]].concat());
+        assert_eq!(function(text, "A"), None);
+    }
 
     #[test]
     fn what_brackets_enclose_is_found_with_the_brackets_within() {

@@ -4,7 +4,10 @@
 //! with regular expressions. Sources are bytes; some are not UTF-8.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 
+use crate::syntax::read::read_in_pieces;
 use crate::syntax::text::shlex;
 use crate::v8::dialect::Directives;
 
@@ -15,8 +18,8 @@ pub struct FoundDirectives {
     pub flags: Vec<String>,
     /// Words of all `// Files:` directives, in order.
     pub files: Vec<String>,
-    /// Variables of the first `// Environment Variables:` directive.
-    pub env: BTreeMap<String, String>,
+    /// Variables of the first `// Environment Variables:` directive, if there is one.
+    pub env: Option<BTreeMap<String, String>>,
     /// True if there is a `// Env: TEST_FILE_NAME`.
     pub file_name: bool,
     /// True if there is a `// NO HARNESS` on a line by itself.
@@ -30,6 +33,40 @@ fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c)
 }
 
+/// Reads the directives of a file as [`directives`] does, piece by piece: some tests have megabytes of code.
+///
+/// # Errors
+/// The file cannot be read; the inner error is that of [`directives`].
+pub fn directives_of_file(
+    path: &Path,
+    known: Directives,
+    quoted: bool,
+) -> io::Result<Result<FoundDirectives, String>> {
+    let (mut found, mut result) = (FoundDirectives::default(), Ok(()));
+    read_in_pieces(path, independent_start, |piece| {
+        if result.is_ok() {
+            result = add(&mut found, piece, known, quoted);
+        }
+    })?;
+    Ok(result.map(|()| found))
+}
+
+/// Returns the length of a start of `source` whose directives neither depend on the rest nor matter to those in it; 0 if
+/// there is none.
+fn independent_start(source: &[u8]) -> usize {
+    let line = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
+    // A directive may follow its slashes after any number of line ends.
+    let text = source[..line].iter().rposition(|byte| !is_space(*byte)).map_or(0, |last| last + 1);
+    if source[..text].ends_with(b"//") {
+        return 0;
+    }
+    // A long line of code may be cut too, if the rest does not then look like a line that begins with a comment.
+    match memchr::memmem::find(&source[line..], b"//") {
+        None if source.len() - line > 1 && !source.ends_with(b"/") => source.len() - 1,
+        _ => line,
+    }
+}
+
 /// Reads the directives of `source` that the suite knows (V8 9.2 `objects/testcase.py` and the suites' `testcfg.py`:
 /// `//\s+Flags:(.*)` and similar). The white space may include line ends, and `.` excludes only `\n`.
 ///
@@ -39,8 +76,14 @@ fn is_space(byte: u8) -> bool {
 /// A malformed directive: flags with an unclosed quote, or a variable without exactly one `=`.
 pub fn directives(source: &[u8], known: Directives, quoted: bool) -> Result<FoundDirectives, String> {
     let mut found = FoundDirectives::default();
+    add(&mut found, source, known, quoted)?;
+    Ok(found)
+}
+
+/// Adds the directives of a source, or of its next piece.
+fn add(found: &mut FoundDirectives, source: &[u8], known: Directives, quoted: bool) -> Result<(), String> {
     // A directive takes the rest of its line, so another one of the same kind cannot begin within it.
-    let (mut flags_end, mut files_end, mut env_seen) = (0, 0, false);
+    let (mut flags_end, mut files_end) = (0, 0);
     let mut from = 0;
     while let Some(at) = memchr::memmem::find(&source[from..], b"//").map(|offset| from + offset) {
         // `///` contains two places where a comment can begin.
@@ -69,12 +112,12 @@ pub fn directives(source: &[u8], known: Directives, quoted: bool) -> Result<Foun
                 files_end = start + b"Files:".len() + text.len();
                 found.files.extend(words(text));
             }
-            Some(b'E') if known.env && !env_seen && rest.starts_with(b"Environment Variables:") => {
-                env_seen = true;
+            Some(b'E') if known.env && found.env.is_none() && rest.starts_with(b"Environment Variables:") => {
+                let env = found.env.insert(BTreeMap::new());
                 for pair in words(line(rest, b"Environment Variables:".len())) {
                     match pair.split_once('=') {
                         Some((name, value)) if !value.contains('=') => {
-                            found.env.insert(name.into(), value.into());
+                            env.insert(name.into(), value.into());
                         }
                         _ => {
                             return Err(format!(
@@ -92,7 +135,7 @@ pub fn directives(source: &[u8], known: Directives, quoted: bool) -> Result<Foun
             _ => {}
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 /// Returns the text after the first `skip` bytes, up to the end of the line.
@@ -175,7 +218,7 @@ mod tests {
         let found =
             read("// Environment Variables: TZ=Europe/Rome LC_ALL=de\n// Environment Variables: A=b\n");
         let expected = [("TZ", "Europe/Rome"), ("LC_ALL", "de")].map(|(a, b)| (a.to_string(), b.to_string()));
-        assert_eq!(found.env, BTreeMap::from(expected));
+        assert_eq!(found.env, Some(BTreeMap::from(expected)));
     }
 
     #[test]
@@ -204,7 +247,33 @@ mod tests {
         assert_eq!(found.flags, ["--a", "'b", "c'"]);
     }
 
+    #[test]
+    fn a_large_file_has_the_directives_of_its_whole_text() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("large.js");
+        let source = format!(
+            "{}// Flags: --a\n{}// Flags: --b\n",
+            "x".repeat(100_000),
+            "//\n Flags: --c\n".repeat(9000)
+        );
+        std::fs::write(&path, &source).unwrap();
+        assert_eq!(directives_of_file(&path, ALL, true).unwrap().unwrap(), read(&source));
+        std::fs::write(&path, format!("// Flags: '\n{source}")).unwrap();
+        assert!(directives_of_file(&path, ALL, true).unwrap().is_err());
+    }
+
     proptest! {
+        #[test]
+        fn a_cut_changes_no_directive(source in "(/|// |//|\n| |x|Flags:|Files:|MODULE|Environment Variables:|a=b){0,16}") {
+            let source = source.as_bytes();
+            for read in 0..=source.len() {
+                let (start, rest) = source.split_at(independent_start(&source[..read]));
+                let mut found = FoundDirectives::default();
+                let added = add(&mut found, start, ALL, true).and_then(|()| add(&mut found, rest, ALL, true));
+                prop_assert_eq!(added.map(|()| found), directives(source, ALL, true));
+            }
+        }
+
         #[test]
         fn any_bytes_are_read_or_refused(source in any::<Vec<u8>>()) {
             let _ = directives(&source, ALL, true);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use flotilla_messages::Arg;
 
-use super::directives::directives;
+use super::directives::{FoundDirectives, directives, directives_of_file};
 use super::listed::ListedTest;
 use super::prepared::{Result, V8TestData};
 use super::suite::V8Suite;
@@ -27,13 +27,20 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
         return Err("its file name is not UTF-8".into());
     }
     let path = suite.path(test.name, key);
-    let source = read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+    let unreadable = |error| format!("cannot read {}: {error}", path.display());
+    let (rules, source) = (suite.rules, || read(&path).map_err(unreadable));
+    let quoted = suite.run.dialect.quoted_flags || rules.directives.quoted;
     let prepared = if suite.has_frontmatter() && suite.run.dialect.layout == Layout::PerMode {
-        classic(suite, suite.file(test.name, key), &source)
+        classic(suite, suite.file(test.name, key), &source()?)
     } else if suite.has_frontmatter() {
-        test262(suite, suite.run.dialect.test262, test, &source)
+        test262(suite, suite.run.dialect.test262, test, &source()?)
+    } else if rules.directives.meta || rules.judging == Judging::Promises {
+        let source = source()?;
+        directives(&source, rules.directives, quoted)
+            .and_then(|found| plain(suite, test.name, key, found, &source))
     } else {
-        plain(suite, test.name, key, &source)
+        let found = directives_of_file(&path, rules.directives, quoted).map_err(unreadable)?;
+        found.and_then(|found| plain(suite, test.name, key, found, &[]))
     };
     prepared.map_err(|reason| format!("{reason} ({})", path.display()))
 }
@@ -49,11 +56,10 @@ fn of_listed(suite: &V8Suite, test: &ListedTest) -> V8TestData {
     }
 }
 
-/// Prepares a test of any suite except test262.
-fn plain(suite: &V8Suite, name: &str, key: FileKey, source: &[u8]) -> Result {
+/// Prepares a test of any suite except test262. `source` matters only to suites with `META` lines or of promises.
+fn plain(suite: &V8Suite, name: &str, key: FileKey, found: FoundDirectives, source: &[u8]) -> Result {
     let rules = suite.rules;
     let run = &suite.run;
-    let found = directives(source, rules.directives, run.dialect.quoted_flags || rules.directives.quoted)?;
     let test = suite.file(name, key);
     let mut named = Vec::new();
     if found.file_name {
@@ -103,7 +109,7 @@ fn plain(suite: &V8Suite, name: &str, key: FileKey, source: &[u8]) -> Result {
         long: meta.long,
         negative: rules.judging == Judging::Promises && memchr::memmem::find(source, b"@negative").is_some(),
         suite_flags: rules.flags.iter().map(|flag| (*flag).into()).collect(),
-        env: env(suite).into_iter().chain(found.env).collect(),
+        env: env(suite).into_iter().chain(found.env.unwrap_or_default()).collect(),
         ..V8TestData::default()
     })
 }
