@@ -5,7 +5,7 @@ benches/speed.py [SECTION...] [--test262 DIR] [--v8 DIR] [--before DIR] [--bin D
 
 shell    all of test262 on the built-in shell (--test262)
 warm     built-ins/Array on node with --warm, against `xargs -P2 node` (--test262, node)
-start    an empty run, the first test, and memory (--v8: a tree of V8 13.8)
+start    an empty run, a run of one test, the first test, and memory (--v8: a tree of V8 13.8)
 listing  all of test262; "cold" drops the system's caches (--test262, root)
 sending  10,000 files to a peer, on tmpfs, against tar and zstd (--test262, --v8, zstd; root and tc for the slow link)
 short    runs of 1 to 30 s, with three peers against without.
@@ -132,6 +132,8 @@ def start(work):
 
     row("an empty run, recorded", *medians(101, lambda version: [
         measuring.run(command(version, "--slow-tests=run", "intl"), good=(0, 2))[0] * 1000]), " ms", 6)
+    row("a run of one test, recorded", *medians(101, lambda version: [
+        measuring.run(command(version, "--variants=default", "intl/not-constructors"), good=(0,))[0] * 1000]), " ms")
     row("the first test of V8 13.8 starts", *medians(21, lambda version: [
         v8.until_first_test(command(version, "--outdir", marking), work)]), " ms", 30)
     row("peak memory of mjsunit, `--no-record`", *peak("--no-record"), " MiB", 14)
