@@ -177,6 +177,7 @@ mod tests {
             ]),
             "runner '--extra-flags=--a b' --extra-flags c --isolates --rerun-failed"
         );
+        assert_eq!(command(["runner", "--no-such-option"].map(OsString::from)), None);
     }
 
     /// Regression: after a run of 11 TESTS, the command ran everything that had ever failed.

@@ -40,8 +40,8 @@ pub struct Placed {
 /// Makes the tree of a selection. Files that the cache knows to be unchanged are not read. The others are added to the
 /// cache, which the caller has to [save](StatCache::save).
 ///
-/// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have none. Links stay links. [`LEFT_OUT`](super::LEFT_OUT) is skipped. Blocks, on all
-/// cores.
+/// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have no mode. Symbolic links
+/// are not followed, and [`LEFT_OUT`](super::LEFT_OUT) is skipped. Blocks, and uses all cores.
 ///
 /// # Errors
 /// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].

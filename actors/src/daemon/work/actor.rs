@@ -87,7 +87,7 @@ pub struct WorkSession {
     packet: Option<Box<WorkPacket>>,
     /// A pack that has arrived and is not yet on its way to the disk.
     arriving: Option<Pack>,
-    /// The way of packs to the store, and the task that moves them; from the first pack on.
+    /// The queue of packs for the store, and the task that empties it; from the first pack on.
     intake: Option<(Intake, SpawnHandle)>,
     job: Option<JobHost>,
     mishaps: Mishaps,

@@ -1,4 +1,4 @@
-//! The way of a client's packs from its link to the input store.
+//! The queue of a client's packs between its link and the input store.
 //!
 //! Packs wait here, because the store's pace varies: a pack of 500 small files takes far longer to lay out than to
 //! receive, and the network would stand idle meanwhile. The next pack is unpacked while one is written.
@@ -18,7 +18,7 @@ const ROOM: usize = 6 << 20;
 /// The bytes that a pack counts as at least, which limits the number of tiny ones.
 const LEAST: usize = 64 << 10;
 
-/// The entrance of the way. Clones share it.
+/// The sending end of the queue. Clones share it.
 #[derive(Clone)]
 pub struct Intake {
     room: Arc<Semaphore>,

@@ -51,8 +51,7 @@ pub fn directives_of_file(
     Ok(result.map(|()| found))
 }
 
-/// Returns the length of a start of `source` whose directives neither depend on the rest nor matter to those in it; 0 if
-/// there is none.
+/// Returns an offset at which `source` can be split without changing its directives, or 0.
 fn independent_start(source: &[u8]) -> usize {
     let line = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
     // A directive may follow its slashes after any number of line ends.
