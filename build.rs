@@ -24,6 +24,9 @@ SECTIONS { .rodata.cold : {
 } } INSERT AFTER .eh_frame;
 ";
 
+/// Links the unwinder into the program, so that no start has to load `libgcc_s`.
+const OWN_UNWINDER: &str = "-Wl,--push-state,--whole-archive,-l:libgcc_eh.a,--pop-state";
+
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     // Tests are built far more often than commits matter to them.
@@ -41,7 +44,7 @@ fn link_compactly() -> Option<()> {
     let out = PathBuf::from(env::var_os("OUT_DIR")?);
     let script = out.join("layout.ld");
     fs::write(&script, linker_script(&fs::read_to_string(HOT_FUNCTIONS).ok()?)).ok()?;
-    let mut options = vec![format!("-T{}", script.to_str()?)];
+    let mut options = vec![format!("-T{}", script.to_str()?), OWN_UNWINDER.into()];
     // The program then needs glibc 2.36.
     options.extend(env::var_os("FLOTILLA_PORTABLE").is_none().then(|| "-Wl,-z,pack-relative-relocs".into()));
     for option in options.iter().filter(|option| works(option, &out) == Some(true)) {
@@ -70,10 +73,10 @@ fn linker_script(patterns: &str) -> String {
     script + ")\n" + SCRIPT_END
 }
 
-/// Whether an empty program that is linked with this option runs here.
+/// Whether a program that is linked with this option runs here, and can catch a panic.
 fn works(option: &str, out: &Path) -> Option<bool> {
     let (source, program) = (out.join("probe.rs"), out.join("probe"));
-    fs::write(&source, "fn main() {}").ok()?;
+    fs::write(&source, "fn main() { std::panic::catch_unwind(|| panic!()).unwrap_err(); }").ok()?;
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     let mut rustc = Command::new(env::var_os("RUSTC")?);
     rustc.arg(source).arg("-o").arg(&program).arg("--target").arg(env::var_os("TARGET")?);

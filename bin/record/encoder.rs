@@ -6,7 +6,7 @@ use flotilla_messages::{CaseId, Cases, Event, EventKind, TestReport};
 use flotilla_suites::Labels;
 
 use super::form::end::{EndForm, NotRunForm, Omissions};
-use super::form::line::{EventLine, LONGEST_LINE, LineBody};
+use super::form::line::{LONGEST_LINE, LineBody, LineEnd};
 use super::form::progress::{EmptyForm, NoticeForm, PlacedForm, SendingForm, StartedForm};
 use super::form::result::ResultForm;
 use super::form::start::{RunInfo, StartForm};
@@ -57,11 +57,11 @@ impl Encoder {
     /// all but the last.
     pub fn encode(&self, event: Event, out: &mut Vec<u8>, between: &mut dyn FnMut(&mut Vec<u8>)) {
         let Event { at, elapsed, stats, kind } = event;
+        let line_end = LineEnd::new(stats.into(), micros(at), nanos(elapsed));
         let mut write = |body| {
             between(out);
             let start = out.len();
-            EventLine { body, counts: stats.into(), time_us: micros(at), elapsed_ns: nanos(elapsed) }
-                .write(out);
+            line_end.write(&body, out);
             self.secrets.hide(out, start);
         };
         let cases = self.facts.cases();

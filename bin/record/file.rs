@@ -41,8 +41,9 @@ impl RecordFile {
         file.write_all(&mark)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
-        // Lines resemble their neighbours: a larger window would only take memory.
-        encoder.set_parameter(CParameter::WindowLog(16))?;
+        // Lines resemble their neighbours: a larger window or table would only take memory.
+        encoder.set_parameter(CParameter::WindowLog(15))?;
+        encoder.set_parameter(CParameter::HashLog(12))?;
         Ok(Self { number, path, encoder })
     }
 

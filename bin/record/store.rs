@@ -174,15 +174,22 @@ impl RecordStore {
     }
 
     /// Removes the oldest records beyond the limits, but not that of the run `kept`, nor those of runs that go on.
-    pub fn prune(&self, kept: u64) {
+    /// Returns the number of bytes that may still be added, or fewer.
+    pub fn prune(&self, kept: u64) -> u64 {
         let mut size = 0_u64;
         for (newer, number) in self.numbers().unwrap_or_default().into_iter().rev().enumerate() {
-            size = size.saturating_add(self.path(number).metadata().map_or(0, |file| file.len()));
+            size = size.saturating_add(self.size(number));
             let is_beyond = newer >= MOST_RUNS || size > MOST_BYTES;
             if is_beyond && number != kept && self.file(number).is_ok_and(|file| !is_being_written(&file)) {
                 self.remove(number);
             }
         }
+        MOST_BYTES.saturating_sub(size)
+    }
+
+    /// Returns the size of a record in bytes; 0 if there is none.
+    pub fn size(&self, number: u64) -> u64 {
+        self.path(number).metadata().map_or(0, |file| file.len())
     }
 }
 

@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// The number of events that may wait for the encoder.
 const WAITING: usize = 256;
 /// The size in bytes from which lines are passed on although more events are waiting.
-const BATCH: usize = 64 << 10;
+const BATCH: usize = 12 << 10;
 /// The size in bytes of the lines that may wait for the reader of `--events`.
 const BACKLOG: usize = 64 << 20;
 
@@ -87,7 +87,8 @@ impl LogWriter {
 /// The way to the thread `log`.
 #[derive(Clone)]
 struct EventQueue {
-    sender: SyncSender<Event>,
+    /// Events are boxed, since the channel takes memory for all its slots at once.
+    sender: SyncSender<Box<Event>>,
     thread: Thread,
     /// The time and the counts of the latest event.
     latest: Rc<Cell<Option<(Duration, RunStats)>>>,
@@ -97,7 +98,7 @@ impl EventQueue {
     fn send(&self, event: Event) {
         let ends = is_last(&event);
         self.latest.set(Some((event.elapsed, event.stats)));
-        if let Err(TrySendError::Full(event)) = self.sender.try_send(event) {
+        if let Err(TrySendError::Full(event)) = self.sender.try_send(Box::new(event)) {
             self.thread.unpark();
             // If the thread has died, `finish` says so.
             let _ = self.sender.send(event);
@@ -131,12 +132,12 @@ struct Sinks {
 }
 
 impl Sinks {
-    fn run(mut self, encoder: &Encoder, events: &Receiver<Event>) -> LogEnd {
+    fn run(mut self, encoder: &Encoder, events: &Receiver<Box<Event>>) -> LogEnd {
         let mut lines = Vec::new();
         let mut next = events.recv();
         while let Ok(event) = next {
             let ends = is_last(&event);
-            encoder.encode(event, &mut lines, &mut |lines| {
+            encoder.encode(*event, &mut lines, &mut |lines| {
                 if lines.len() >= BATCH {
                     self.write(lines);
                 }
@@ -146,6 +147,7 @@ impl Sinks {
             }
             next = events.try_recv().or_else(|_| {
                 self.write(&mut lines);
+                self.on_record(RecordFile::flush);
                 thread::park_timeout(PAUSE);
                 events.recv()
             });
@@ -158,17 +160,19 @@ impl Sinks {
         }
     }
 
-    /// Takes the lines away, and makes them visible to readers.
+    /// Takes the lines away. Readers of the record see them after a flush, or when they fill a block.
     fn write(&mut self, lines: &mut Vec<u8>) {
         if let Some(Err(error)) = self.events.as_ref().map(|events| events.send(lines)) {
             (self.events, self.end.events) = (None, Some(error));
         }
-        if let Some(Err(error)) =
-            self.record.as_mut().map(|file| file.write(lines).and_then(|()| file.flush()))
-        {
+        self.on_record(|file| file.write(lines));
+        lines.clear();
+    }
+
+    fn on_record(&mut self, operation: impl FnOnce(&mut RecordFile) -> Result<(), RecordError>) {
+        if let Some(Err(error)) = self.record.as_mut().map(operation) {
             (self.record, self.end.record) = (None, Some(error));
         }
-        lines.clear();
     }
 }
 

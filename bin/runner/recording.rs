@@ -119,12 +119,16 @@ impl Recording {
     /// Waits until the log is written, or for a signal. Returns false if the file of `--events` is incomplete.
     pub async fn finish(&mut self) -> bool {
         let Some(writer) = self.writer.take() else { return true };
+        // While the last lines are written.
+        let room = self.record.as_ref().map_or(0, |(store, number)| store.prune(*number));
         let end = tokio::select! {
             biased;
             end = writer.finish() => end,
             () = interrupted() => None,
         };
-        if let Some((store, number)) = &self.record {
+        if let Some((store, number)) =
+            self.record.as_ref().filter(|(store, number)| store.size(*number) > room)
+        {
             store.prune(*number);
         }
         let Some(LogEnd { record, events }) = end else {

@@ -263,11 +263,10 @@ fn options(
     let Run { tree, settings, control, special, .. } = *run;
     let max_heavy = settings.max_heavy_tests.map_or(1, NonZeroUsize::get);
     let max_failures = if tree.limits_failures() { MAX_FAILURES } else { 0 };
-    // Without a test, no process can be left behind, and the engine may change.
-    let has_tests = tree.has_tests();
     RunOptions {
         root: run.root.to_owned(),
         jobs,
+        is_empty: !tree.has_tests(),
         builtin: helper_process::shell_command(program),
         env: crate::runner::environment::of_tests(tree.keeps_lang()),
         output_cap: match settings.max_output {
@@ -304,9 +303,9 @@ fn options(
         history: run.history.as_ref().map(History::known),
         keys: reporters::keys(settings, special, run.verbose),
         viewer: special.no_capture.then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
-        reaper: (has_tests || network.peers.is_some()).then(|| helper_process::reaper_command(program)),
+        reaper: Some(helper_process::reaper_command(program)),
         sandbox: None,
-        watch: if has_tests { watch(run) } else { WatchOptions::default() },
+        watch: watch(run),
         trials: tree.trials(),
         peers: network.peers.clone(),
         unusable_peers: std::mem::take(&mut network.unusable),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext};
-use flotilla_messages::{Cases, EventKind, Place, RunHeader, Summary};
+use flotilla_messages::{Cases, EventKind, Place, Summary};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -30,7 +30,9 @@ use crate::execution::scratch;
 use crate::kit::DeathWatch;
 use crate::run::aggregator::{AggregatorMsg, Reporter, ResultAggregator, VerdictPolicy};
 use crate::run::proxy::Reach;
-use crate::run::scheduler::{FailureLimit, History, INFRA_RETRIES, Join, NoHistory, Scheduler, Stop};
+use crate::run::scheduler::{
+    FailureLimit, History, INFRA_RETRIES, Join, Listing, NoHistory, Scheduler, Stop,
+};
 
 /// The executor number of this machine.
 const LOCAL: ExecutorId = ExecutorId(0);
@@ -80,25 +82,27 @@ pub async fn drive(
     if jobs.is_none() && options.peers.is_none() {
         return Err(RunError::Nowhere);
     }
+    options.is_empty = options.is_empty && cases.entries().next().is_none();
     let (events, mut incoming) = mpsc::unbounded_channel();
     let suspend_signal =
         stop.listen(events.clone()).map_err(|source| RunError::Prepare { what: "catch signals", source })?;
+    let timer = RunTimer { events: events.clone(), paused: Rc::default() };
+    if options.is_empty {
+        let (scheduler, aggregator) = start_actors(&mut options, cases, reporters, &events)?;
+        scheduler.do_send(Nobody::join(LOCAL));
+        let terminal = RunTerminal { suspend_signal, control: None, sandbox: None, reaper: None, aggregator };
+        return until_over(&mut incoming, &timer, &scheduler, terminal).await;
+    }
     #[cfg(target_os = "linux")]
     crate::execution::process::keep_child_status()
         .map_err(|source| RunError::Prepare { what: "learn how processes end", source })?;
-
-    let timer = RunTimer { events: events.clone(), paused: Rc::default() };
     if let Some(most) = options.total_timeout {
         timer.send_after(most, RunEvent::Stop(StopRequest::TotalTimeout));
     }
     let run = RunId::random();
     let (orphans, mut reaper, mut notices) = watch_processes(&options, &run);
 
-    let header = std::mem::take(&mut options.header);
-    let (scheduler, aggregator) = start_actors(&options, header, Arc::clone(&cases), reporters, &events)?;
-    for news in options.unusable_peers.drain(..) {
-        aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
-    }
+    let (scheduler, aggregator) = start_actors(&mut options, Arc::clone(&cases), reporters, &events)?;
     let watch = start_watch(&options, &cases, &scheduler, &aggregator)?;
     let peers = options.peers.take().map(|peers| {
         let without_us = if jobs.is_none() { Some(LOCAL) } else { None };
@@ -243,8 +247,7 @@ fn unguarded(error: &ReaperError) -> String {
 
 /// Starts the aggregator and the scheduler, which reports to it, and begins to list the tests.
 fn start_actors(
-    options: &RunOptions,
-    header: RunHeader,
+    options: &mut RunOptions,
     cases: Arc<dyn Cases>,
     reporters: Vec<Box<dyn Reporter>>,
     events: &UnboundedSender<RunEvent>,
@@ -266,7 +269,11 @@ fn start_actors(
     };
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
-    aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(Box::new(header))));
+    let header = Box::new(std::mem::take(&mut options.header));
+    aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
+    for news in options.unusable_peers.drain(..) {
+        aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
+    }
     let recipient = aggregator.clone().recipient();
     let mut listing = Ok(());
     let scheduler = Scheduler::create(|context| {
@@ -275,7 +282,10 @@ fn start_actors(
             .with_policy(options.confirm_failures, options.reruns, limit, history)
             .with_infra_retries(options.peers.as_ref().map_or(INFRA_RETRIES, |peers| peers.infra_retries))
             .unsorted(options.unsorted);
-        listing = scheduler.list(context.address().recipient());
+        match options.is_empty {
+            true => context.address().do_send(Listing::Ended),
+            false => listing = scheduler.list(context.address().recipient()),
+        }
         scheduler
     });
     listing.map_err(|source| RunError::Prepare { what: "start a thread for listing", source })?;

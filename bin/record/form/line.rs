@@ -1,5 +1,7 @@
 //! One line of a log.
 
+use std::io::Write;
+
 use flotilla_messages::{Counts, RunStats};
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
@@ -177,9 +179,30 @@ impl EventLine {
 
     /// Appends the line, with its line feed.
     pub fn write(&self, out: &mut Vec<u8>) {
+        LineEnd::new(self.counts, self.time_us, self.elapsed_ns).write(&self.body, out);
+    }
+}
+
+/// The fields after the body of an [`EventLine`], encoded. The last event of a run has thousands of lines that share them.
+pub struct LineEnd(Vec<u8>);
+
+impl LineEnd {
+    /// Encodes the fields.
+    pub fn new(counts: CountsForm, time_us: u64, elapsed_ns: u64) -> Self {
+        let mut end = Vec::with_capacity(256);
+        end.extend_from_slice(br#","counts":"#);
         // Neither these types nor a vector can fail.
-        let _ = serde_json::to_writer(&mut *out, self);
-        out.push(b'\n');
+        let _ = serde_json::to_writer(&mut end, &counts);
+        let _ = writeln!(end, r#","time_us":{time_us},"elapsed_ns":{elapsed_ns}}}"#);
+        Self(end)
+    }
+
+    /// Appends the line with this body.
+    pub fn write(&self, body: &LineBody, out: &mut Vec<u8>) {
+        let _ = serde_json::to_writer(&mut *out, body);
+        // In place of the closing brace.
+        out.pop();
+        out.extend_from_slice(&self.0);
     }
 }
 

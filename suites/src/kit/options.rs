@@ -103,7 +103,7 @@ pub struct Options {
     pub features: Vec<String>,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
     pub warm: Option<Warming>,
-    /// A directory for what speeds up later listings, if there is one.
+    /// A directory for what speeds up later runs and listings, if there is one.
     pub cache: Option<PathBuf>,
     /// The options for a Node.js checkout.
     pub node: NodeOptions,

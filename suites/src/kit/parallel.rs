@@ -29,15 +29,3 @@ pub fn map_in_parallel<I: Sync, T: Send>(
     all.sort_unstable_by_key(|(index, _)| *index);
     all.into_iter().map(|(_, result)| result).collect()
 }
-
-/// Calls `here` on this thread and `there` on another one, if that can be started.
-pub fn both<A, B: Send>(here: impl FnOnce() -> A, there: impl Fn() -> B + Sync) -> (A, B) {
-    std::thread::scope(|scope| {
-        let other = std::thread::Builder::new().spawn_scoped(scope, &there);
-        let first = here();
-        match other {
-            Ok(other) => (first, other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))),
-            Err(_) => (first, there()),
-        }
-    })
-}

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, DirEntry};
 use std::path::{Path, PathBuf};
 
 use crate::files::select::{Origin, Pattern, Selector};
@@ -298,28 +298,28 @@ impl<'a> SelectionContext<'a> {
     /// Returns the names of the directories that may be suites.
     fn directories(self) -> Result<BTreeSet<String>, OpenError> {
         let entries = self.entries()?.into_iter();
-        let directories = entries.filter(|path| path.is_dir()).filter_map(|path| {
-            let name = path.file_name()?.to_str()?;
-            (!name.starts_with('.')).then(|| name.to_owned())
-        });
-        Ok(directories.collect())
+        let is_dir = |entry: &DirEntry| {
+            entry.file_type().is_ok_and(|kind| kind.is_dir() || kind.is_symlink() && entry.path().is_dir())
+        };
+        let names = entries.filter(is_dir).filter_map(|entry| entry.file_name().into_string().ok());
+        Ok(names.filter(|name| !name.starts_with('.')).collect())
     }
 
-    /// Returns the paths in the directory of suites.
-    fn entries(self) -> Result<Vec<PathBuf>, OpenError> {
+    /// Returns the entries of the directory of suites.
+    fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
         let cannot = |source| match test_root.is_dir() {
             true => OpenError::Read { path: test_root.into(), source },
             false => OpenError::NoTestRoot(test_root.into()),
         };
         let entries = fs::read_dir(test_root).map_err(cannot)?;
-        entries.map(|entry| entry.map(|entry| entry.path()).map_err(cannot)).collect()
+        entries.map(|entry| entry.map_err(cannot)).collect()
     }
 
     /// Checks, for a run of all suites, that none of them is passed over because its name or directory cannot be used. A
     /// tree with a runner of its own is listed as that runner lists it.
     fn check_all(self) -> Result<(), OpenError> {
-        for path in self.entries()?.into_iter().filter(|_| !self.run.has_runner) {
+        for path in self.entries()?.iter().map(DirEntry::path).filter(|_| !self.run.has_runner) {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             let text = with_bytes_shown(name);
             if text.starts_with('.') {

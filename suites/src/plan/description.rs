@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::OnceLock;
 
 use flotilla_messages::Program;
 
@@ -57,7 +56,7 @@ impl Description {
             detected: ground.build.detected(),
             variants: Vec::new(),
             engine: shown(&shell),
-            main_engine: main_engine(options, &shell, &OnceLock::new()),
+            main_engine: main_engine(options, &shell),
             suites: Vec::new(),
             dialect: ground.detected.to_string(),
             assumed: ground.detected.assumed,
@@ -85,11 +84,7 @@ impl Description {
                 none if none.is_empty() => "programs of their own".into(),
                 engines => engines,
             },
-            main_engine: main_engine(
-                &run.options,
-                &run.program(run.dialect.shell),
-                &run.has_only_custom_suites,
-            ),
+            main_engine: main_engine(&run.options, &run.program(run.dialect.shell)),
             suites: suites.map(String::from).collect(),
             dialect: run.detected.to_string(),
             assumed: run.detected.assumed,
@@ -109,11 +104,9 @@ fn has_product(options: &Options, has_runner: bool, detected: &Detected, build: 
 }
 
 /// Names the engine that runs scripts. `shell` is what would run them.
-fn main_engine(options: &Options, shell: &Program, only_custom: &OnceLock<bool>) -> String {
+fn main_engine(options: &Options, shell: &Program) -> String {
     match options.shell {
-        Shell::FromTree if *only_custom.get_or_init(|| has_only_custom_suites(&options.root)) => {
-            "custom suites".into()
-        }
+        Shell::FromTree if has_only_custom_suites(&options.root) => "custom suites".into(),
         _ => shown(shell),
     }
 }

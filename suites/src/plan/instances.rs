@@ -94,27 +94,35 @@ impl Tree {
     /// Returns a test's instances, or the test itself if it is skipped before variants are applied.
     pub(crate) fn listed(&self, index: u32, test_file: &TestFile) -> impl Iterator<Item = Listed> + use<'_> {
         let test_file = *test_file;
-        let whole = |why| match self.leaves(index, &test_file, TestInstance::BASE, test_file.outcomes) {
-            true => vec![(TestInstance::BASE, test_file.outcomes, Some(why))],
-            false => Vec::new(),
-        };
-        let found = match self.left_out_before_variants(&test_file) {
-            Some(why) => whole(why),
-            None if self.skipped_by_host(index, &test_file).is_some() => whole(SkipReason::SkippedByHost),
-            None => self
-                .instances_of(index, &test_file)
-                .into_iter()
-                .map(|(instance, outcomes)| {
-                    (instance, outcomes, self.left_out_of(&test_file, instance, outcomes))
-                })
-                .filter(|(instance, _, why)| why.is_some() || self.is_in_shard(index, &test_file, *instance))
-                .collect(),
-        };
-        found.into_iter().map(move |(instance, outcomes, why)| Listed {
+        self.sorted_out(index, &test_file).into_iter().map(move |(instance, outcomes, why)| Listed {
             id: instance.id(index),
             heavy: outcomes.has(Outcomes::HEAVY),
             skipped: why.map(|why| self.skip(index, &test_file, instance, why)),
         })
+    }
+
+    /// Returns what [`Self::listed`] lists, with the kind of reason for each instance that is skipped.
+    pub(crate) fn sorted_out(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+    ) -> Vec<(TestInstance, Outcomes, Option<SkipReason>)> {
+        let whole = |why| match self.leaves(index, test_file, TestInstance::BASE, test_file.outcomes) {
+            true => vec![(TestInstance::BASE, test_file.outcomes, Some(why))],
+            false => Vec::new(),
+        };
+        match self.left_out_before_variants(test_file) {
+            Some(why) => whole(why),
+            None if self.skipped_by_host(index, test_file).is_some() => whole(SkipReason::SkippedByHost),
+            None => self
+                .instances_of(index, test_file)
+                .into_iter()
+                .map(|(instance, outcomes)| {
+                    (instance, outcomes, self.left_out_of(test_file, instance, outcomes))
+                })
+                .filter(|(instance, _, why)| why.is_some() || self.is_in_shard(index, test_file, *instance))
+                .collect(),
+        }
     }
 
     /// Returns the reason that leaves a test out before variants are applied, if any.

@@ -83,6 +83,7 @@ impl Tree {
             suites,
             warnings: [notes.warnings, notes.not_understood].concat(),
             test_files: OnceLock::new(),
+            description: OnceLock::new(),
             shard_members: Members::default(),
             given,
             directories,

@@ -284,7 +284,7 @@ impl Products {
 
     /// Returns whether any test is to run. Lists tests up to the first one.
     pub fn has_tests(&self) -> bool {
-        self.listing().any(|listed| listed.skipped.is_none())
+        self.trees().any(|tree| tree.has_tests())
     }
 
     /// Returns a test's stable id without making its case, or `None` if there is no such test.

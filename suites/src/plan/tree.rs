@@ -56,6 +56,7 @@ pub struct Tree {
     pub(crate) base_conflicts: Conflicts,
     pub(crate) warnings: Vec<String>,
     pub(crate) test_files: OnceLock<TestFiles>,
+    pub(crate) description: OnceLock<Description>,
     pub(crate) cache: Cache,
     /// The files given with `--expectations`.
     pub(crate) given: Vec<Arc<EntryFile>>,
@@ -88,13 +89,20 @@ impl Tree {
         self.run.dialect.passes_seed
     }
 
+    /// Returns whether any test is to run.
+    pub(crate) fn has_tests(&self) -> bool {
+        let mut all =
+            self.test_files().iter().flat_map(|(index, test_file)| self.sorted_out(index, test_file));
+        all.any(|(_, _, why)| why.is_none())
+    }
+
     /// Returns a description of this tree and of the selected tests.
     pub fn description(&self) -> Description {
         let suites = self.suites.iter().map(|suite| suite.name.as_str());
         let variants = self.variants.iter().take(self.selected_variants);
         let variants = variants.map(|variant| variant.name.as_str());
         let programs = self.suites.iter().flat_map(|suite| suite.kind.programs());
-        Description::of_run(&self.run, suites, variants, programs)
+        self.description.get_or_init(|| Description::of_run(&self.run, suites, variants, programs)).clone()
     }
 
     /// Checks that each shell that the selected suites need exists, and that it can be executed unless

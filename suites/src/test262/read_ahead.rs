@@ -1,24 +1,19 @@
 //! Reads the frontmatter of many tests at once, and keeps it in a file for the next listing.
 //!
-//! The file has a line for each test (its name, a stamp of its metadata, and its facts) and then a digest. A line is valid
-//! while the stamp is the same. A test that was changed in the two seconds before it was read gets no stamp, because it
-//! could change again within one step of the file system's clock. The digests of inputs follow the same rule.
+//! The [file](crate::kit::cache_file) has a line for each test: its name, its stamp if it was settled, and its facts.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::fs;
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
-use flotilla_messages::inputs::Digest;
 use flotilla_messages::{Negative, Phase};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, open, statat};
 
 use super::frontmatter::Frontmatter;
+use crate::kit::cache_file::{hash, is_settled, load, save, stamp};
 use crate::kit::parallel::map_in_parallel;
 use crate::syntax::read::read;
 
@@ -28,8 +23,6 @@ const FEWEST: usize = 256;
 const THREADS: usize = 12;
 /// The number of tests that a thread takes at a time.
 const AT_A_TIME: usize = 64;
-/// The minimum age of a change in seconds, not counting the current one.
-const SETTLED: i64 = 2;
 /// Separates the items of a list.
 const ITEM: &str = "\x1f";
 
@@ -102,12 +95,6 @@ impl ReadAhead {
     }
 }
 
-fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
-}
-
 /// The directory of the latest test. Neighbours share it, and the kernel need not walk its path again.
 #[derive(Default)]
 struct OpenDirectory(Option<(String, OwnedFd)>);
@@ -133,11 +120,9 @@ fn facts<'a>(
     known: Option<&'a str>,
     texts: &[&str],
 ) -> Option<Cow<'a, str>> {
-    let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()?;
+    let now = SystemTime::now();
     let it = opened.stat(dir, file)?;
-    let times = ([it.st_mtime, it.st_ctime], [it.st_mtime_nsec, it.st_ctime_nsec]);
-    let stamp = hash((it.st_dev, it.st_ino, it.st_size, it.st_mode, times));
-    let stamp = format!("{stamp:016x}");
+    let stamp = format!("{:016x}", stamp(&it));
     if let Some(known) = known.filter(|known| known.starts_with(&stamp)) {
         return Some(known.into());
     }
@@ -148,9 +133,7 @@ fn facts<'a>(
         .filter(|text| memchr::memmem::find(&source, text.as_bytes()).is_some())
         .collect();
     let facts = encode(&Frontmatter::read(&source).ok()?, &found.join(ITEM))?;
-    Some(
-        format!("{}\t{facts}", if it.st_mtime.max(it.st_ctime) < now - SETTLED { &stamp } else { "" }).into(),
-    )
+    Some(format!("{}\t{facts}", if is_settled(&it, now) { &stamp } else { "" }).into())
 }
 
 /// `None` if the line would not say the same, because a value has a separator.
@@ -178,24 +161,10 @@ fn decode(line: &str) -> Option<(Frontmatter, &str)> {
     Some((Frontmatter { flags, features, includes, negative, esid, es5id, es6id }, fields.next()?))
 }
 
-fn load(file: &Path) -> Option<String> {
-    let mut bytes = read(file).ok()?;
-    let digest = bytes.split_off(bytes.len().checked_sub(Digest::SIZE)?);
-    String::from_utf8(bytes).ok().filter(|text| Digest::of(text.as_bytes()).0[..] == digest)
-}
-
-fn save(file: &Path, text: String) -> io::Result<()> {
-    let mut bytes = text.into_bytes();
-    bytes.extend(Digest::of(&bytes).0);
-    let partial = file.with_extension(std::process::id().to_string());
-    fs::create_dir_all(file.parent().unwrap_or(file))?;
-    fs::write(&partial, bytes)
-        .and_then(|()| fs::rename(&partial, file))
-        .inspect_err(|_| drop(fs::remove_file(&partial)))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -218,16 +187,6 @@ mod tests {
         let marked = format!("{line}kept");
         assert_eq!(facts(old, Some(&marked), &[]).unwrap(), marked);
         assert_eq!(facts(old, Some(&format!("x{}", &marked[1..])), &[]).unwrap(), line);
-    }
-
-    #[test]
-    fn a_damaged_file_is_ignored() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("below/cache");
-        save(&file, "a\tb\n".into()).unwrap();
-        assert_eq!(load(&file).unwrap(), "a\tb\n");
-        fs::write(&file, [b"x", &fs::read(&file).unwrap()[1..]].concat()).unwrap();
-        assert_eq!(load(&file), None);
     }
 
     proptest! {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Expectation, Judge, Outcome, Program};
@@ -12,6 +11,7 @@ use super::dialect::{Detected, Dialect, Layout, Predictable, Property, detect, h
 use super::flags::{base_timeout, extra_flags, mode_flags, split};
 use super::sanitizers;
 pub use super::sanitizers::SYMBOLIZER;
+use super::table_cache;
 use super::tables::Tables;
 use crate::kind::Missing;
 use crate::kit::error::OpenError;
@@ -51,7 +51,7 @@ impl TreeFacts {
             return Err(OpenError::NoHarness(root.into()));
         }
         let build = Build::read(options, detected.dialect, detected.newer)?;
-        let tables = Tables::read(root, &detected, options.framework)?;
+        let tables = table_cache::tables(options, &detected)?;
         Ok(Self { detected, build, tables, has_runner })
     }
 
@@ -99,8 +99,8 @@ pub struct RunFacts {
     pub sanitizer_env: BTreeMap<String, String>,
     /// The time limit in seconds, with all factors that do not depend on the test.
     pub base_timeout: f64,
-    /// Whether all suites of the tree are custom ones, once a description has found that out.
-    pub has_only_custom_suites: OnceLock<bool>,
+    /// Each test asks this.
+    is_predictable: bool,
 }
 
 impl RunFacts {
@@ -116,6 +116,7 @@ impl RunFacts {
         Ok(Self {
             sanitizer_env: sanitizers::environment(&build, &options, dialect),
             base_timeout: base_timeout(&options, &build, &tables, dialect),
+            is_predictable: build.has(Property::Predictable),
             mode_flags: mode_flags(&build, &tables, dialect),
             options,
             detected,
@@ -126,7 +127,6 @@ impl RunFacts {
             prefix,
             extra_flags,
             extra_d8_flags,
-            has_only_custom_suites: OnceLock::new(),
         })
     }
 
@@ -142,7 +142,7 @@ impl RunFacts {
 
     /// Whether the build is a predictable one.
     pub fn is_predictable(&self) -> bool {
-        self.build.has(Property::Predictable)
+        self.is_predictable
     }
 
     /// Returns the program that a shell's name stands for.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `dialect` | everything that differs between versions, as data |
 //! | `tables` | the tree's tables: variants, groups, incompatible flags |
+//! | `table_cache` | keeps them for later runs |
 //! | `runner_source` | rules that the tree's runner states in code |
 //! | `build`, `mode` | the build, and the variables of conditions |
 //! | `conflict` | flags that contradict each other |
@@ -24,5 +25,6 @@ pub mod mode;
 pub mod runner_source;
 mod sanitizers;
 pub mod suites;
+mod table_cache;
 mod table_file;
 pub mod tables;

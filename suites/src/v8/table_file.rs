@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
+
 use crate::kit::error::OpenError;
 use crate::syntax::python::{Module, ModuleValue};
 use crate::syntax::read::read;
@@ -12,7 +14,7 @@ use crate::syntax::read::read;
 pub type Lists = Vec<(String, Vec<String>)>;
 
 /// A variant and its flags.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Variant {
     /// The variant's name.
     pub name: String,

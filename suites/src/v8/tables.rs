@@ -4,9 +4,10 @@
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
+
 use crate::kit::error::OpenError;
 use crate::kit::options::Framework;
-use crate::kit::parallel::both;
 use crate::syntax::python::ModuleValue;
 use crate::v8::dialect::{Detected, Dialect, Layout, Part};
 use crate::v8::runner_source::{self, StatusWords};
@@ -15,7 +16,7 @@ pub use crate::v8::table_file::{Lists, Variant};
 use flotilla_messages::nearest::nearest;
 
 /// The tables of variants, groups and flags of a tree.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tables {
     /// All variants in the order they run: slow ones first, `default` last, otherwise in source order.
     pub variants: Vec<Variant>,
@@ -52,6 +53,7 @@ pub struct Tables {
     /// The order of a command line's parts.
     pub order: Vec<Part>,
     /// The file with the variants and incompatible flags, as messages name it.
+    #[serde(skip, default = "variants_file")]
     pub variants_file: &'static str,
     /// Tables that were not understood, each with its place. Only a tree newer than the newest known version has any.
     pub not_understood: Vec<String>,
@@ -71,6 +73,22 @@ const BUILD_CONFIG: &str = "tools/testrunner/build_config.py";
 const RUN_TESTS: &str = "tools/run-tests.py";
 /// Where classic trees of 2014 to early 2016 keep their variants.
 const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
+
+/// All files that [`Tables::read`] looks at.
+pub(super) const SOURCES: [&str; 8] = [
+    VARIANTS_FILE,
+    STANDARD_RUNNER,
+    BASE_RUNNER,
+    BUILD_CONFIG,
+    RUN_TESTS,
+    TEST_SUITE,
+    runner_source::STATUS_WORDS_FILE,
+    runner_source::ORDER_FILE,
+];
+
+fn variants_file() -> &'static str {
+    VARIANTS_FILE
+}
 
 impl Tables {
     /// Reads a tree's tables.
@@ -92,23 +110,13 @@ impl Tables {
                 not_understood.push(format!("{file}: cannot read {what}; using those of {}", dialect.name));
             }
         };
-        // Reading these files is a quarter of a short run. A tree without a base runner has too little for a thread.
-        let tables = || {
-            (
-                open(VARIANTS_FILE),
-                open(STANDARD_RUNNER),
-                open(BUILD_CONFIG),
-                runner_source::factors(root),
-                runner_source::order(root),
-            )
-        };
-        let others = || (open(BASE_RUNNER), runner_source::status_words(root));
-        let ((variants, standard, build, factors, order), (base, status_words)) =
-            if root.join(BASE_RUNNER).exists() { both(tables, others) } else { (tables(), others()) };
+        let (factors, order) = (runner_source::factors(root), runner_source::order(root));
+        let status_words = runner_source::status_words(root);
         or_known(factors.is_some(), &runner_source::FACTORS_FILES, "the timeout factors");
         or_known(status_words.is_some(), &[runner_source::STATUS_WORDS_FILE], "the keywords of status files");
         or_known(order.is_some(), &[runner_source::ORDER_FILE], "the order of a command line's parts");
-        let (variants, standard, base, build) = (variants?, standard?, base?, build?);
+        let (variants, standard) = (open(VARIANTS_FILE)?, open(STANDARD_RUNNER)?);
+        let (base, build) = (open(BASE_RUNNER)?, open(BUILD_CONFIG)?);
         let all = match variants.variants("ALL_VARIANT_FLAGS")? {
             Some(all) => all,
             None => dialect_variants(dialect),

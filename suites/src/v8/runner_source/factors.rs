@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::source::{between, text, tokens};
+use super::source::{between, function, text, tokens};
 use crate::syntax::python::token::Token;
 
 /// The files that may have the factors, newer ones first.
@@ -14,8 +14,7 @@ pub const FILES: [&str; 2] = ["tools/testrunner/build_config.py", "tools/testrun
 pub fn factors(root: &Path) -> Option<Vec<(String, f64)>> {
     FILES.iter().find_map(|file| {
         let text = text(root, file)?;
-        let tokens = tokens(&text);
-        table(&tokens).or_else(|| statements(&tokens))
+        table(&tokens(&text)).or_else(|| statements(&function(&text, "_timeout_scalefactor")?))
     })
 }
 
@@ -36,13 +35,9 @@ fn table(tokens: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
 }
 
 /// Reads `if self.build_config.NAME: factor *= NUMBER`.
-fn statements(tokens: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
-    let start =
-        tokens.windows(2).position(|two| two == [Token::Name("def"), Token::Name("_timeout_scalefactor")])?;
-    let body = &tokens[start + 2..];
-    let end = body.iter().position(|token| *token == Token::Name("def")).unwrap_or(body.len());
+fn statements(body: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
     let mut found = Vec::new();
-    for statement in body[..end].windows(10) {
+    for statement in body.windows(10) {
         if let [
             Token::Name("if"),
             Token::Name("self"),

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
+
 use super::source::{between, text, tokens};
 use crate::syntax::python::token::Token;
 use crate::syntax::python::{Module, ModuleValue};
@@ -10,7 +12,7 @@ use crate::syntax::python::{Module, ModuleValue};
 pub const FILE: &str = "tools/testrunner/local/statusfile.py";
 
 /// The words and constants of a tree's status files.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusWords {
     /// The outcomes and modifiers, `ALWAYS` among them.
     pub keywords: Vec<String>,
