@@ -13,6 +13,7 @@ mod confined;
 mod crowd;
 mod defects;
 mod disks;
+mod early;
 mod engines;
 mod equality;
 mod harness;

@@ -11,7 +11,7 @@ use flotilla_messages::TestContent;
 use flotilla_messages::inputs::{Digest, Hasher};
 
 use crate::content::digest_of;
-use crate::kit::unix_nanos;
+use crate::kit::{nanoseconds, unix_nanos};
 
 /// Maximum number of digests to remember. Tests that share files run one after the other.
 const REMEMBERED: usize = 4096;
@@ -104,8 +104,7 @@ fn as_of(began: i64, path: &Path) -> Option<Digest> {
         Ok(_) => return Some(ABSENT),
         Err(_) => (ABSENT, path.ancestors().skip(1).find_map(|above| fs::metadata(above).ok())?),
     };
-    (dated.ctime().saturating_mul(1_000_000_000).saturating_add(dated.ctime_nsec()) <= began)
-        .then_some(digest)
+    (nanoseconds(dated.ctime(), dated.ctime_nsec()) <= began).then_some(digest)
 }
 
 /// Returns the digest of a regular file. Another one, such as a pipe, might never end.

@@ -18,3 +18,8 @@ pub(crate) fn unix_nanos() -> i64 {
 pub(crate) fn reactor_now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
+
+/// Converts the two parts of a file's time to nanoseconds.
+pub fn nanoseconds(seconds: i64, rest: i64) -> i64 {
+    seconds.saturating_mul(1_000_000_000).saturating_add(rest)
+}

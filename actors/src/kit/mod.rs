@@ -29,7 +29,7 @@ pub(crate) mod shell;
 pub(crate) use address::{canonical, is_link_local};
 pub use address::{host_name, host_text};
 pub use clock::unix_seconds;
-pub(crate) use clock::{reactor_now, unix_nanos};
+pub(crate) use clock::{nanoseconds, reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
 pub use disk::DiskSpace;
 pub(crate) use disk::make_directory;

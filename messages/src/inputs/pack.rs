@@ -87,10 +87,10 @@ pub enum PackError {
     /// Larger than [`LARGEST_PACK`].
     #[error("the pack claims {0} bytes, more than {LARGEST_PACK}")]
     TooLarge(u32),
-    /// The data are not zstd, or unpack to more than claimed.
+    /// The data are not zstd, or unpack to more than there is room for.
     #[error("the pack cannot be unpacked: {0}")]
     Zstd(io::Error),
-    /// The data unpack to less than claimed.
+    /// The data unpack to another size than claimed.
     #[error("the pack claims {claimed} bytes and has {actual}")]
     Size {
         /// The claimed size in bytes.
@@ -119,11 +119,23 @@ impl Pack {
     /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than [`LARGEST_PACK`] is
     /// allocated, whatever the pack claims or contains.
     pub fn unpack(&self) -> Result<Unpacked, PackError> {
+        self.unpack_over(None)
+    }
+
+    /// Like [`unpack`](Self::unpack), but reuses the memory of earlier parts. Fresh memory takes as long as unpacking.
+    ///
+    /// # Errors
+    /// As [`unpack`](Self::unpack).
+    pub fn unpack_over(&self, earlier: Option<Unpacked>) -> Result<Unpacked, PackError> {
         let claimed = self.unpacked;
         if claimed as usize > LARGEST_PACK {
             return Err(PackError::TooLarge(claimed));
         }
-        let body = zstd::bulk::decompress(&self.data, claimed as usize).map_err(PackError::Zstd)?;
+        let mut body = earlier.map(|earlier| earlier.body).unwrap_or_default();
+        body.clear();
+        body.reserve_exact(claimed as usize);
+        let mut decompressor = zstd::bulk::Decompressor::new().map_err(PackError::Zstd)?;
+        decompressor.decompress_to_buffer(&self.data, &mut body).map_err(PackError::Zstd)?;
         if body.len() != claimed as usize {
             return Err(PackError::Size { claimed, actual: body.len() });
         }

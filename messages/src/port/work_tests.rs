@@ -82,6 +82,8 @@ fn messages() -> Vec<WorkMessage> {
         WorkMessage::JobDied { reason: "killed".into() },
         WorkMessage::Draining,
         WorkMessage::Share(Share { clients: 2, slots: 3, local_run: true }),
+        WorkMessage::OfferEarly,
+        WorkMessage::WantEarly,
     ]
 }
 

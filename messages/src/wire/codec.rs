@@ -1,5 +1,7 @@
 //! The codec of all frames. Only this file uses `snap`, and only this file and `body` use `serde_cbor`.
 
+use std::ops::Range;
+
 use bytes::{Buf, BufMut, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -10,6 +12,12 @@ use super::body::untrusted;
 const MOST_EXPANSION: usize = 22;
 /// The size in bytes of the length that precedes a frame.
 const LENGTH_SIZE: usize = 4;
+
+/// The sizes in bytes of bodies that are left as they are if a sample hardly compresses: those of packs.
+const MAYBE_COMPRESSED: Range<usize> = 64 << 10..2 << 20;
+
+/// The size of that sample in bytes.
+const SAMPLE: usize = 4 << 10;
 
 /// Size limits of a frame, checked before anything is allocated for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,15 +99,23 @@ impl Codec {
         self.body.clear();
         serde_cbor::to_writer(&mut self.body, message).map_err(|e| EncodeError::Cbor(e.to_string()))?;
         within(self.body.len(), self.limits.body)?;
-        let packed = snap::raw::Encoder::new()
-            .compress_vec(&self.body)
-            .map_err(|e| EncodeError::Cbor(e.to_string()))?;
-        within(packed.len(), self.limits.wire)?;
-        self.shrink();
-        out.reserve(LENGTH_SIZE + packed.len());
+        let compress = |bytes| {
+            snap::raw::Encoder::new().compress_vec(bytes).map_err(|e| EncodeError::Cbor(e.to_string()))
+        };
+        let size = self.body.len();
+        let sample = self.body.get(size / 2..size / 2 + SAMPLE).filter(|_| MAYBE_COMPRESSED.contains(&size));
+        let (start, rest) = match sample.map(compress).transpose()? {
+            Some(packed) if packed.len() > SAMPLE / 8 * 7 => (start_of_literal(size as u32), &self.body[..]),
+            _ => (compress(&self.body)?, &[][..]),
+        };
+        let length = start.len() + rest.len();
+        within(length, self.limits.wire)?;
+        out.reserve(LENGTH_SIZE + length);
         // Below Limits::wire, which is far below u32::MAX.
-        out.put_u32(packed.len() as u32);
-        out.extend_from_slice(&packed);
+        out.put_u32(length as u32);
+        out.extend_from_slice(&start);
+        out.extend_from_slice(rest);
+        self.shrink();
         Ok(())
     }
 
@@ -140,6 +156,19 @@ impl Codec {
     }
 }
 
+/// Returns what makes snappy of this many bytes that follow it, at least one: their number as a varint, and the tag of a
+/// literal with a length of four bytes (snappy's `format_description.txt`, 1 and 2.1).
+fn start_of_literal(size: u32) -> Vec<u8> {
+    let (mut start, mut rest) = (Vec::new(), size);
+    while rest >= 0x80 {
+        start.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    start.extend([rest as u8, 63 << 2]);
+    start.extend((size - 1).to_le_bytes());
+    start
+}
+
 fn within(size: usize, limit: usize) -> Result<(), EncodeError> {
     if size > limit { Err(EncodeError::TooLarge { size, limit }) } else { Ok(()) }
 }
@@ -156,6 +185,20 @@ mod tests {
         Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Memory, Outcome, Output, Place, Program,
         SetupCommand, TestCase, TestName, TestReport, Times,
     };
+
+    #[test]
+    fn a_large_body_is_left_as_it_is_unless_its_middle_compresses() {
+        let mut noise = vec![0; 100_000];
+        blake3::Hasher::new().finalize_xof().fill(&mut noise);
+        let zeros = vec![0; 50_000];
+        for (parts, is_left) in [([&zeros, &noise, &zeros], true), ([&noise, &zeros, &noise], false)] {
+            let message = serde_bytes::ByteBuf::from(parts.map(Vec::as_slice).concat());
+            let (mut codec, mut frame) = (Codec::new(Limits::ESTABLISHED), BytesMut::new());
+            codec.encode(&message, &mut frame).unwrap();
+            assert_eq!(frame.len() > message.len(), is_left);
+            assert!(codec.decode(&mut frame).unwrap() == Some(message));
+        }
+    }
 
     fn case() -> TestCase {
         TestCase {

@@ -24,6 +24,8 @@ pub struct Packs<'a> {
     /// A blob that has been sent in part.
     begun: Option<Begun<'a>>,
     packer: Packer,
+    /// The piece of a file that was read last.
+    piece: Vec<u8>,
 }
 
 /// A blob that is read piece by piece.
@@ -62,7 +64,7 @@ impl<'a> Packs<'a> {
         order.sort_unstable();
         order.dedup();
         let order: Vec<_> = order.into_iter().map(|(_, digest)| digest).collect();
-        Ok(Self { tree, ahead: order.into_iter(), begun: None, packer: Packer::new()? })
+        Ok(Self { tree, ahead: order.into_iter(), begun: None, packer: Packer::new()?, piece: Vec::new() })
     }
 
     /// Returns the packer, to change how the next packs are made.
@@ -88,7 +90,7 @@ impl<'a> Packs<'a> {
             let room = self.packer.room();
             if let Some(room) = room.filter(|room| self.packer.is_empty() || *room as u64 >= begun.left()) {
                 let first = begun.offset == 0;
-                begun.add_to(&mut self.packer, room)?;
+                begun.add_to(&mut self.packer, room, &mut self.piece)?;
                 match begun.left() {
                     0 if first => continue,
                     0 => {}
@@ -142,19 +144,17 @@ impl Begun<'_> {
         self.total - self.offset
     }
 
-    /// Adds as much of the blob as fits into `room` bytes.
-    fn add_to(&mut self, packer: &mut Packer, room: usize) -> Result<(), SendError> {
+    /// Adds as much of the blob as fits into `room` bytes. A file is read into `piece`.
+    fn add_to(&mut self, packer: &mut Packer, room: usize, piece: &mut Vec<u8>) -> Result<(), SendError> {
         let count = room.min(usize::try_from(self.left()).unwrap_or(room));
-        let read;
         let bytes = match &mut self.content {
             PackContent::File(file) => {
-                let mut bytes = vec![0; count];
-                file.read_exact(&mut bytes).map_err(|source| match source.kind() {
+                piece.resize(count.max(piece.len()), 0);
+                file.read_exact(&mut piece[..count]).map_err(|source| match source.kind() {
                     io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
                     _ => SendError::Io { path: self.path.clone(), source },
                 })?;
-                read = bytes;
-                &read[..]
+                &piece[..count]
             }
             PackContent::Bytes(blob) => {
                 let (bytes, rest) = blob.split_at(count);

@@ -6,9 +6,10 @@ use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
 
+use super::batches::{Batcher, FileBatch};
 use super::error::ScanError;
 use super::file::Stat;
-use super::stat_cache::{StatCache, StatRecord};
+use super::stat_cache::{StatCache, StatRecord, today};
 use super::tree::{Builder, Counts, Source, Tree};
 use super::unsent::UnsentInputs;
 use super::walk::{Base, FoundFile, Start, walk};
@@ -46,6 +47,18 @@ pub struct Placed {
 /// # Errors
 /// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
+    scan_in_batches(selection, cache, &drop)
+}
+
+/// Like [`scan`], and calls `take` meanwhile with small files that had to be read. All of them are in the tree.
+///
+/// # Errors
+/// As [`scan`].
+pub fn scan_in_batches(
+    selection: &Selection,
+    cache: &mut StatCache,
+    take: &(dyn Fn(FileBatch) + Sync),
+) -> Result<Tree, ScanError> {
     let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&selection.root))?;
     let base = Base { root: root.clone(), place: PathBuf::new(), is_placed: false };
     let mut starts = Vec::new();
@@ -63,7 +76,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let withheld = selection.withheld.iter().flat_map(fs::metadata).map(|meta| Stat::of(&meta)).collect();
 
     let (mut leaves, mut found, mut links) = (Vec::new(), Vec::new(), Vec::new());
-    for directory in walk(&starts, cache, withheld)? {
+    for directory in walk(&starts, cache, withheld, &Batcher::new(take))? {
         leaves.push((directory.place, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);
@@ -74,40 +87,37 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         leaves.into_iter().try_for_each(|(place, leaves)| builder.insert(&place, leaves))?;
         builder.finish()
     };
-    let (directories, GatheredFiles { sources, counts, mut scanned }) =
-        rayon::join(directories, || GatheredFiles::of(found, cache));
+    let all = || found.iter().flatten();
+    let mut remember = || {
+        let (settled, day) = (all().map(|found| &found.file).filter(|file| file.settled), today());
+        cache.absorb(settled.map(|file| StatRecord { stat: file.stat, digest: file.digest, day }).collect());
+    };
+    let ((files, counts), (directories, ())) =
+        rayon::join(|| sources(all()), || rayon::join(directories, &mut remember));
     let (root, directories) = directories?;
+    let mut scanned = Vec::with_capacity(all().count());
+    scanned.extend(found.into_iter().flatten().map(|found| found.file));
     scanned.extend(linked(links, &scanned));
-    Ok(Tree { root, directories, files: sources, counts, unsent, scanned })
+    Ok(Tree { root, directories, files, counts, unsent, scanned })
 }
 
-/// The files of a [`Tree`].
-struct GatheredFiles {
-    sources: BTreeMap<Digest, Source>,
-    counts: Counts,
-    scanned: Vec<ScannedFile>,
-}
-
-impl GatheredFiles {
-    /// Gathers the files of all directories, and adds them to the cache.
-    fn of(found: Vec<Vec<FoundFile>>, cache: &mut StatCache) -> Self {
-        let count = found.iter().map(Vec::len).sum();
-        let (mut sources, mut counts) = (BTreeMap::new(), Counts::default());
-        let (mut scanned, mut records) = (Vec::with_capacity(count), Vec::with_capacity(count));
-        for FoundFile { file, content, read, day } in found.into_iter().flatten() {
-            counts.files += 1;
-            counts.bytes += file.stat.size;
-            counts.read += u64::from(read);
-            // A tree may not have more files than fit into a u32.
-            let order = u32::try_from(counts.files).unwrap_or(u32::MAX);
-            let source = || Source { path: file.path.clone(), size: file.stat.size, order, content };
-            sources.entry(file.digest).or_insert_with(source);
-            records.extend(day.map(|day| StatRecord { stat: file.stat, digest: file.digest, day }));
-            scanned.push(file);
-        }
-        cache.absorb(records);
-        Self { sources, counts, scanned }
+/// Returns the first file of each blob, and the counts of all files.
+fn sources<'a>(found: impl Iterator<Item = &'a FoundFile>) -> (BTreeMap<Digest, Source>, Counts) {
+    let (mut numbered, mut counts) = (Vec::new(), Counts::default());
+    for found in found {
+        counts.files += 1;
+        counts.bytes += found.file.stat.size;
+        counts.read += u64::from(found.read);
+        // A tree may not have more files than fit into a u32.
+        numbered.push((found.file.digest, u32::try_from(counts.files).unwrap_or(u32::MAX), found));
     }
+    // Far quicker than to insert them into the map one by one.
+    numbered.sort_unstable_by_key(|(digest, order, _)| (*digest, *order));
+    numbered.dedup_by_key(|(digest, ..)| *digest);
+    let source = |(digest, order, FoundFile { file, content, .. }): (_, _, &FoundFile)| {
+        (digest, Source { path: file.path.clone(), size: file.stat.size, order, content: content.clone() })
+    };
+    (numbered.into_iter().map(source).collect(), counts)
 }
 
 /// Returns the links that lead to one of these files, each with the content of that file.

@@ -111,22 +111,18 @@ impl StatCache {
 }
 
 impl StatRecord {
-    /// Creates the entry of a file that was read. Returns `None` if the file was changed less than two seconds before
-    /// `began`, the time when reading began, or has a later date.
-    pub(super) fn settled(stat: Stat, digest: Digest, began: i64) -> Option<Self> {
-        (stat.mtime.max(stat.ctime) < began.saturating_sub(SETTLED)).then(|| Self {
-            stat,
-            digest,
-            day: today(),
-        })
-    }
-
     fn key(&self) -> (u64, u64) {
         (self.stat.dev, self.stat.ino)
     }
 }
 
-fn today() -> u32 {
+/// Whether a file may get an entry: it was last changed over two seconds before `began`, the time when reading it began.
+pub(super) fn is_settled(stat: &Stat, began: i64) -> bool {
+    stat.mtime.max(stat.ctime) < began.saturating_sub(SETTLED)
+}
+
+/// Returns the number of days since the epoch.
+pub(super) fn today() -> u32 {
     (unix_nanos() / 86_400_000_000_000) as u32
 }
 
@@ -171,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_file_changed_just_before_it_was_read_is_not_remembered() {
-        let settled = |stat, began| StatRecord::settled(stat, Digest([0; 32]), began).is_some();
+        let settled = |stat, began| is_settled(&stat, began);
         assert!(settled(stat(1), 12 * SECOND + 1));
         assert!(!settled(stat(1), 12 * SECOND));
         assert!(!settled(Stat { ctime: 11 * SECOND, ..stat(1) }, 13 * SECOND));

@@ -223,7 +223,7 @@ fn an_unchanged_file_is_not_read_again_and_a_changed_one_is() {
     for name in ["old", "new"] {
         let stat = file::Stat::of(&fs::symlink_metadata(files.path(name)).unwrap());
         let digest = digest_of(&first, name).unwrap();
-        cache.absorb(vec![stat_cache::StatRecord::settled(stat, digest, i64::MAX).unwrap()]);
+        cache.absorb(vec![stat_cache::StatRecord { stat, digest, day: stat_cache::today() }]);
     }
     cache.save().unwrap();
     let mut cache = StatCache::load(&path);

@@ -15,10 +15,11 @@ use flotilla_messages::inputs::{EntryKind, FileMode, Name};
 use rayon::Scope;
 use rustix::fs::{Mode, OFlags};
 
+use super::batches::Batcher;
 use super::error::ScanError;
 use super::file::{self, BUFFER, Content, Location, Stat};
 use super::link;
-use super::stat_cache::{StatCache, StatRecord};
+use super::stat_cache::{StatCache, is_settled};
 use super::watched::ScannedFile;
 use crate::kit::unix_nanos;
 
@@ -71,12 +72,10 @@ pub(super) struct FoundFile {
     pub content: Option<Bytes>,
     /// Whether it was read because the cache did not know it.
     pub read: bool,
-    /// The day of its [`StatRecord`], if it gets one.
-    pub day: Option<u32>,
 }
 
 /// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
-/// Files with the inode of one of `withheld` are left out.
+/// Files with the inode of one of `withheld` are left out. The others go to `batcher` too, if their content is kept.
 ///
 /// # Errors
 /// The first [`ScanError`] in that order.
@@ -84,10 +83,12 @@ pub(super) fn walk(
     starts: &[Start],
     cache: &StatCache,
     withheld: Vec<Stat>,
+    batcher: &Batcher<'_>,
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
         cache,
         withheld,
+        batcher,
         room: AtomicU64::new(MAX_KEPT_BYTES),
         blocks: Mutex::default(),
         found: Mutex::default(),
@@ -110,6 +111,7 @@ type Position = (PathBuf, PathBuf);
 struct Walk<'a> {
     cache: &'a StatCache,
     withheld: Vec<Stat>,
+    batcher: &'a Batcher<'a>,
     /// The bytes of content that may still be kept.
     room: AtomicU64,
     /// The unused rest of blocks that no thread is reading into.
@@ -175,6 +177,8 @@ impl Walk<'_> {
                 Location { directory: directory.as_fd(), name: name.as_ref(), path: &path.join(name) };
             self.add(&mut to, name, location, *kind, base)?;
         }
+        self.batcher
+            .add(to.files.iter().filter_map(|found| Some((found.file.digest, found.content.as_ref()?))));
         Ok(to)
     }
 
@@ -228,7 +232,10 @@ impl Walk<'_> {
                 let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
                 let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
                 let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
-                let Content { digest, stat, is_in_buffer } = file::digest(location, &mut block[..BUFFER])?;
+                let buffer = &mut block[..BUFFER];
+                let quick = file::digest_at_once(location, buffer, |stat| is_settled(stat, began));
+                let Content { digest, stat, is_in_buffer } =
+                    quick.map_or_else(|| file::digest(location, buffer), Ok)?;
                 let take = |left: u64| left.checked_sub(stat.size);
                 let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
                 let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
@@ -236,8 +243,11 @@ impl Walk<'_> {
                 (digest, stat, content, true)
             }
         };
-        let day = StatRecord::settled(stat, digest, began).map(|record| record.day);
-        Ok(FoundFile { file: ScannedFile { path, digest, stat, settled: day.is_some() }, content, read, day })
+        Ok(FoundFile {
+            file: ScannedFile { path, digest, stat, settled: is_settled(&stat, began) },
+            content,
+            read,
+        })
     }
 }
 

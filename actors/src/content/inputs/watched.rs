@@ -9,7 +9,8 @@ use flotilla_messages::inputs::Digest;
 
 use super::error::ScanError;
 use super::file::{self, BUFFER, Content, Location, SMALL, Stat};
-use super::stat_cache::{StatCache, StatRecord};
+use super::stat_cache::{StatCache, StatRecord, is_settled, today};
+use crate::content::damage::digest_of;
 use crate::kit::unix_nanos;
 
 /// Twice the longest step of the kernel's clock for files, in nanoseconds. Within one step, a file can change again and
@@ -73,12 +74,18 @@ impl WatchedFile {
         &self.path
     }
 
-    /// Finds the digest of the original content: in the cache, or by reading the file, which is then added to it.
+    /// Finds the digest of the original content: in the cache, or by reading the file, which is then added to it. The
+    /// program of this process is read only when that is needed, since it stays as it is even if its file is replaced.
     pub fn read_original(&self, cache: &mut StatCache) {
+        if self.own_program().is_some() {
+            return;
+        }
         self.original.get_or_init(|| {
             let began = unix_nanos();
             let digest = cache.get(&self.first).or_else(|| self.read_if_unwritten())?;
-            cache.absorb(StatRecord::settled(self.first, digest, began).into_iter().collect());
+            if is_settled(&self.first, began) {
+                cache.absorb(vec![StatRecord { stat: self.first, digest, day: today() }]);
+            }
             Some(digest)
         });
     }
@@ -141,10 +148,23 @@ impl WatchedFile {
         )
     }
 
+    /// Opens the original content if it is the program of this process. That may have lost its name since.
+    fn own_program(&self) -> Option<fs::File> {
+        let program = fs::File::open("/proc/self/exe").ok()?;
+        self.is_unwritten(Stat::of(&program.metadata().ok()?)).then_some(program)
+    }
+
+    fn is_unwritten(&self, stat: Stat) -> bool {
+        // A new hard link changes the ctime alone, and so does the removal of one.
+        Stat { ctime: self.first.ctime, ..stat } == self.first
+    }
+
     fn read_if_unwritten(&self) -> Option<Digest> {
+        if let Some(program) = self.own_program() {
+            return digest_of(program).ok();
+        }
         let Content { digest, stat, .. } = self.read().ok()?;
-        // A new hard link changes the ctime alone.
-        (Stat { ctime: self.first.ctime, ..stat } == self.first).then_some(digest)
+        self.is_unwritten(stat).then_some(digest)
     }
 }
 
@@ -177,6 +197,24 @@ mod tests {
         fs::remove_file(&path).unwrap();
         assert!(changed(i64::MAX));
         assert_eq!(told, ["has changed"]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn the_running_program_is_not_read_until_its_file_is_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, new, program) =
+            (dir.path().join("runner"), dir.path().join("new"), std::env::current_exe().unwrap());
+        std::os::unix::fs::symlink(&program, &path).unwrap();
+        let file = WatchedFile::from_now(path.clone()).unwrap();
+        file.read_original(&mut StatCache::load(dir.path().join("cache")));
+        assert!(!file.has_changed(0, |_| {}) && file.original.get().is_none());
+
+        fs::copy(&program, &new).unwrap();
+        fs::rename(&new, &path).unwrap();
+        assert!(!file.has_changed(0, |_| {}), "replaced by the same");
+        fs::write(&path, "other").unwrap();
+        assert!(file.has_changed(0, |_| {}));
     }
 
     #[test]

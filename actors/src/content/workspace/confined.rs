@@ -10,6 +10,7 @@ use rustix::fs::{self, AtFlags, CWD, Dir, FileType, Gid, Mode, OFlags, RawMode, 
 use rustix::io::Errno;
 
 use super::state::Stamp;
+use crate::kit::nanoseconds;
 
 /// The permission bits of all directories in a workspace.
 pub(super) const DIRECTORY_MODE: RawMode = 0o755;
@@ -70,11 +71,13 @@ pub(super) fn set_directory_mode(directory: impl AsFd) -> Result<(), Errno> {
 /// Gives a file or directory to the user and group with this id, if there is one.
 pub(super) fn give(file: impl AsFd, owner: Option<u32>) -> Result<(), Errno> {
     match owner {
-        Some(id) if fs::fstat(&file)?.st_uid != id => {
-            fs::fchown(file, Some(Uid::from_raw(id)), Some(Gid::from_raw(id)))
-        }
+        Some(id) if fs::fstat(&file)?.st_uid != id => set_owner(file, id),
         _ => Ok(()),
     }
+}
+
+fn set_owner(file: impl AsFd, id: u32) -> Result<(), Errno> {
+    fs::fchown(file, Some(Uid::from_raw(id)), Some(Gid::from_raw(id)))
 }
 
 /// Removes a directory that tests wrote to, however deep it is and whatever permissions they took away.
@@ -121,12 +124,11 @@ pub(super) fn is_file(stat: &Stat, mode: RawMode) -> bool {
 /// Returns the values by which a change of a file is detected.
 pub(super) fn stamp(stat: &Stat) -> Stamp {
     // The types of these fields differ between architectures.
-    let time = |seconds: i64, rest: i64| seconds.saturating_mul(1_000_000_000).saturating_add(rest);
     Stamp {
         ino: stat.st_ino,
         size: stat.st_size.cast_unsigned(),
-        mtime: time(stat.st_mtime, stat.st_mtime_nsec as i64),
-        ctime: time(stat.st_ctime, stat.st_ctime_nsec as i64),
+        mtime: nanoseconds(stat.st_mtime, stat.st_mtime_nsec as i64),
+        ctime: nanoseconds(stat.st_ctime, stat.st_ctime_nsec as i64),
     }
 }
 
@@ -148,7 +150,7 @@ pub(super) fn create(directory: impl AsFd, name: &[u8], mode: RawMode) -> Result
 /// Gives a written file to its owner, restores the permission bits that the umask removed, and returns its stamp.
 pub(super) fn finish(file: &File, mode: RawMode, owner: Option<u32>) -> Result<Stamp, Errno> {
     if let Some(id) = owner {
-        fs::fchown(file, Some(Uid::from_raw(id)), Some(Gid::from_raw(id)))?;
+        set_owner(file, id)?;
     }
     let mut stat = fs::fstat(file)?;
     if stat.st_mode & 0o7777 != mode {

@@ -33,6 +33,8 @@ pub struct Workspace {
     root_path: PathBuf,
     dir: OwnedFd,
     state: FileTable,
+    /// Whether the state is on disk.
+    is_saved: bool,
     boot: String,
     /// The lock file, locked while the workspace is open.
     lock: File,
@@ -62,8 +64,16 @@ impl Workspace {
         let opened = confined::open_top(&path).map_err(WorkspaceError::io("open", &path))?;
         let boot = boot_id();
         let state = FileTable::load(&path.join("state"), &boot);
-        let workspace =
-            Self { root_path: path.join("root"), path, dir: opened, state, boot, lock, owner: None };
+        let workspace = Self {
+            root_path: path.join("root"),
+            path,
+            dir: opened,
+            state,
+            is_saved: true,
+            boot,
+            lock,
+            owner: None,
+        };
         workspace.trash()?.empty().map_err(WorkspaceError::io("empty", &workspace.path))?;
         Ok(workspace)
     }
@@ -114,7 +124,9 @@ impl Workspace {
             return Err(WorkspaceError::Missing(tree.missing));
         }
         let laying = self.begin(tree)?;
-        self.finish(laying, store)
+        let updated = self.finish(laying, store);
+        self.save()?;
+        updated
     }
 
     /// Creates all directories and links of a tree, and removes what the tree does not have. The survey must not lack a
@@ -142,13 +154,14 @@ impl Workspace {
         Ok(laying)
     }
 
-    /// Writes the files that were not [taken](Laying::take) yet from the store, and saves the state of the workspace.
+    /// Writes the files that were not [taken](Laying::take) yet from the store. Tests may then run, even before
+    /// the state is [saved](Self::save).
     ///
     /// # Errors
     /// As for [`update`](Self::update). In any case, the state records the files that are correct, for the next update.
     pub fn finish(&mut self, mut laying: Laying, store: &mut BlobStore) -> Result<Updated, WorkspaceError> {
         let rest = laying.rest(store);
-        let updated = self.leave(laying)?;
+        let updated = self.settle(laying)?;
         let missing = rest?;
         if missing.is_empty() { Ok(updated) } else { Err(WorkspaceError::Missing(missing)) }
     }
@@ -158,13 +171,31 @@ impl Workspace {
     /// # Errors
     /// An error of the system.
     pub fn leave(&mut self, laying: Laying) -> Result<Updated, WorkspaceError> {
+        let updated = self.settle(laying);
+        self.save()?;
+        updated
+    }
+
+    /// Saves which files are correct. Without that, they are written again after the workspace was closed.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub fn save(&mut self) -> Result<(), WorkspaceError> {
+        if !self.is_saved {
+            let path = self.path.join("state");
+            self.state.save(&path, &self.boot).map_err(WorkspaceError::io("write", &path))?;
+            self.is_saved = true;
+        }
+        Ok(())
+    }
+
+    /// Takes over the state of a laying, and empties the trash.
+    fn settle(&mut self, laying: Laying) -> Result<Updated, WorkspaceError> {
         let (mut trash, mut state, updated) = laying.into_parts();
         let removed = trash.empty().map_err(WorkspaceError::io("empty", &self.path.join("trash")));
         if state != self.state {
             self.wait_for_clock(&mut state);
-            self.state = state;
-            let path = self.path.join("state");
-            self.state.save(&path, &self.boot).map_err(WorkspaceError::io("write", &path))?;
+            (self.state, self.is_saved) = (state, false);
         }
         removed.map(|()| updated)
     }

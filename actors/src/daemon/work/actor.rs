@@ -24,7 +24,9 @@ use super::messages::{FetchEnded, SessionEvent};
 use super::mishaps::Mishaps;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
-use super::store_requests::{CleanUp, Lack, Laid, LayOut, StoreError, StoredPack, SurveyInputs};
+use super::store_requests::{
+    CleanUp, IsStoreEmpty, Lack, Laid, LayOut, SaveWorkspace, StoreError, SurveyInputs,
+};
 use super::upkeep::SuspectWorkspace;
 use crate::execution::confine::Confinement;
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseResult};
@@ -85,6 +87,8 @@ pub struct WorkSession {
     deps: SessionDeps,
     handler: Recipient<SessionEvent>,
     packet: Option<Box<WorkPacket>>,
+    /// The packs that came before the packet, until the first survey.
+    early: Vec<Pack>,
     /// A pack that has arrived and is not yet on its way to the disk.
     arriving: Option<Pack>,
     /// The queue of packs for the store, and the task that empties it; from the first pack on.
@@ -118,6 +122,7 @@ impl WorkSession {
             deps,
             handler,
             packet: None,
+            early: Vec::new(),
             arriving: None,
             intake: None,
             job: None,
@@ -143,6 +148,15 @@ impl WorkSession {
         );
     }
 
+    fn check_store(&self, context: &mut Context<Self>) {
+        let asked = wrap_future::<_, Self>(self.deps.inputs.send(IsStoreEmpty));
+        context.spawn(asked.map(|answer, this, context| {
+            if matches!(answer, Ok(true)) && this.deps.confinement.is_ok() {
+                this.input(Input::StoreIsEmpty, context);
+            }
+        }));
+    }
+
     fn survey(&mut self, context: &mut Context<Self>) {
         let Some(packet) = &self.packet else { return };
         if let Err(reason) = &self.deps.confinement {
@@ -154,6 +168,7 @@ impl WorkSession {
             client: self.client.key,
             root: packet.root,
             offers_all: packet.offers_all,
+            early: std::mem::take(&mut self.early),
         };
         let asked = wrap_future::<_, Self>(self.deps.inputs.send(survey));
         context.spawn(asked.map(|answer, this, context| {
@@ -172,19 +187,14 @@ impl WorkSession {
         let Some(pack) = self.arriving.take() else { return Box::pin(ready(())) };
         let (intake, _) = self.intake.get_or_insert_with(|| {
             let ((intake, waiting), session) = (Intake::new(), context.address());
+            let request = move |large| session.do_send(SessionInput(Input::AlsoLacks(large)));
+            let session = context.address();
             let tell = move |stored| match stored {
-                Ok(StoredPack { left, large }) => {
-                    if !large.is_empty() {
-                        session.do_send(SessionInput(Input::AlsoLacks(large)));
-                    }
-                    session.do_send(SessionInput(Input::Stored { left }));
-                }
+                Ok(left) => session.do_send(SessionInput(Input::Stored { left })),
                 Err(error) => session.do_send(SessionInput(broken(&error))),
             };
-            (
-                intake,
-                context.spawn(wrap_future(waiting.store(self.client.id, self.deps.inputs.clone(), tell))),
-            )
+            let storing = waiting.store(self.client.id, self.deps.inputs.clone(), request, tell);
+            (intake, context.spawn(wrap_future(storing)))
         });
         Box::pin(wrap_future(intake.clone().add(pack)))
     }
@@ -194,6 +204,7 @@ impl WorkSession {
         // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
         let tmp = format!("{:.12}", run.to_string());
         let asked = wrap_future::<_, Self>(self.deps.inputs.send(LayOut { job: self.client.id, tmp }));
+        self.deps.inputs.do_send(SaveWorkspace(self.client.id));
         context.spawn(asked.map(|answer, this, context| match answer {
             Ok(Ok(Laid::Out { root, tmp })) => this.start(run, &Place { root, tmp }, context),
             Ok(Ok(Laid::Lacking)) => this.input(Input::Lacking, context),
@@ -302,6 +313,8 @@ impl CoreActor for WorkSession {
         match effect {
             // The credit limits how much may wait to be sent; a link that exceeds its own limit ends.
             Effect::Send(message) => self.client.link.do_send(SendMessage(message)),
+            Effect::CheckStore => self.check_store(context),
+            Effect::Early(packs) => self.early = packs,
             Effect::Admitted(packet) => {
                 self.audit(&packet);
                 self.packet = Some(packet);

@@ -17,8 +17,8 @@ use flotilla_messages::port::work::LARGE_BLOB;
 use walkdir::WalkDir;
 
 use super::store_requests::{
-    CleanUp, Cut, CutOut, Fetched, GiveUp, Lack, Laid, LayOut, Put, PutFetched, StopInputStore, StoreError,
-    StoredPack, SurveyInputs,
+    CleanUp, Cut, CutOut, Fetched, GiveUp, IsStoreEmpty, Lack, Laid, LayOut, Put, PutEarly, PutFetched,
+    SaveWorkspace, StopInputStore, StoreError, StoredPack, SurveyInputs,
 };
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::cleaning::Retention;
@@ -62,6 +62,8 @@ struct StoreJob {
     wanted: HashMap<Digest, Option<u64>>,
     /// While the client sends all without being asked: what has arrived. It sends what other jobs have stored, too.
     pushed: Option<HashSet<Digest>>,
+    /// The packs that came before the packet, until all directories are known.
+    early: Vec<Pack>,
     root: Digest,
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
@@ -107,6 +109,11 @@ impl InputStore {
         }
     }
 
+    /// Whether the store has no blob, and no job that will add any.
+    fn is_empty(&mut self) -> Result<bool, StoreError> {
+        Ok(self.jobs.is_empty() && self.store()?.usage().used == 0)
+    }
+
     /// Whether a job has the workspace with this name.
     fn is_in_use(&self, name: &str) -> bool {
         self.jobs.values().any(|job| job.name == name)
@@ -133,6 +140,7 @@ impl InputStore {
                     files,
                     wanted,
                     pushed: None,
+                    early: Vec::new(),
                     root,
                     workspace,
                     laying,
@@ -197,6 +205,38 @@ impl InputStore {
     }
 
     fn put(&mut self, id: LinkId, pack: &Pack, unpacked: &Unpacked) -> Result<StoredPack, StoreError> {
+        self.store_and_lay_out(id, pack, unpacked)?;
+        let job = self.job(id)?;
+        let (client, root, has_level) = (job.client, job.root, job.pushed.is_some() && job.wanted.is_empty());
+        let missing = if has_level { self.survey(id, client, root)? } else { Vec::new() };
+        let job = self.job(id)?;
+        // Otherwise, what is missing is the next level of directories, which is on its way already.
+        let has_tree = has_level && job.pushed.is_none();
+        Ok(StoredPack {
+            left: job.wanted.len(),
+            large: if has_tree { missing } else { Vec::new() },
+            has_early: has_tree && !job.early.is_empty(),
+        })
+    }
+
+    fn put_early(&mut self, id: LinkId) -> Result<usize, StoreError> {
+        let packs = std::mem::take(&mut self.job(id)?.early);
+        let (mut current, mut spare) = (packs.first().map(Pack::unpack), None);
+        for (at, pack) in packs.iter().enumerate() {
+            let Some(unpacked) = current.transpose()? else { break };
+            let unpack_next = || packs.get(at + 1).map(|next| next.unpack_over(spare));
+            let (stored, next) = rayon::join(|| self.store_and_lay_out(id, pack, &unpacked), unpack_next);
+            stored?;
+            (current, spare) = (next, Some(unpacked));
+        }
+        Ok(self.job(id)?.wanted.len())
+    }
+
+    fn job(&mut self, id: LinkId) -> Result<&mut StoreJob, StoreError> {
+        self.jobs.get_mut(&id).ok_or(StoreError::NoJob)
+    }
+
+    fn store_and_lay_out(&mut self, id: LinkId, pack: &Pack, unpacked: &Unpacked) -> Result<(), StoreError> {
         let is_shared = self.jobs.len() > 1;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
@@ -222,17 +262,7 @@ impl InputStore {
             job.wanted.remove(&part.digest);
             job.pushed.iter_mut().for_each(|pushed| _ = pushed.insert(part.digest));
         }
-        let mut large = Vec::new();
-        if job.pushed.is_some() && job.wanted.is_empty() {
-            let (client, root) = (job.client, job.root);
-            large = self.survey(id, client, root)?;
-        }
-        let job = self.jobs.get(&id).ok_or(StoreError::NoJob)?;
-        if job.pushed.is_some() {
-            // These are the directories of the next level, which is on its way already.
-            large.clear();
-        }
-        Ok(StoredPack { left: job.wanted.len(), large })
+        Ok(())
     }
 
     fn put_fetched(&mut self, PutFetched { job, pack, only }: &PutFetched) -> Result<Fetched, StoreError> {
@@ -400,13 +430,22 @@ impl Handler<SurveyInputs> for InputStore {
     type Result = Result<Lack, StoreError>;
 
     fn handle(&mut self, asked: SurveyInputs, _: &mut Self::Context) -> Self::Result {
-        let wants_all = asked.offers_all && self.jobs.is_empty() && self.store()?.usage().used == 0;
+        let wants_all = asked.offers_all && self.is_empty()?;
         let missing = self.survey(asked.job, asked.client, asked.root)?;
         let Some(job) = self.jobs.get_mut(&asked.job).filter(|_| wants_all) else {
             return Ok(Lack::Blobs(missing));
         };
-        job.pushed = Some(HashSet::new());
+        (job.pushed, job.early) = (Some(HashSet::new()), asked.early);
         Ok(Lack::All)
+    }
+}
+
+impl Handler<IsStoreEmpty> for InputStore {
+    type Result = bool;
+
+    /// If the store cannot be opened, the survey reports that.
+    fn handle(&mut self, _: IsStoreEmpty, _: &mut Self::Context) -> bool {
+        self.is_empty().unwrap_or(false)
     }
 }
 
@@ -415,6 +454,15 @@ impl Handler<Put> for InputStore {
 
     fn handle(&mut self, Put { job, pack, unpacked }: Put, _: &mut Self::Context) -> Self::Result {
         self.put(job, &pack, &unpacked)
+    }
+}
+
+impl Handler<PutEarly> for InputStore {
+    type Result = Result<usize, StoreError>;
+
+    fn handle(&mut self, PutEarly(job): PutEarly, _: &mut Self::Context) -> Self::Result {
+        // On a thread of the pool, which saves waking one for each pack.
+        rayon::scope(|_| self.put_early(job))
     }
 }
 
@@ -447,6 +495,18 @@ impl Handler<LayOut> for InputStore {
 
     fn handle(&mut self, LayOut { job, tmp }: LayOut, _: &mut Self::Context) -> Self::Result {
         self.lay_out(job, &tmp)
+    }
+}
+
+impl Handler<SaveWorkspace> for InputStore {
+    type Result = ();
+
+    fn handle(&mut self, SaveWorkspace(id): SaveWorkspace, _: &mut Self::Context) {
+        if let Some(Err(error)) =
+            self.job(id).ok().and_then(|job| job.workspace.as_mut()).map(Workspace::save)
+        {
+            log::warn!(target: "work", "{error}");
+        }
     }
 }
 

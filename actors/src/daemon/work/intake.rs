@@ -1,22 +1,27 @@
 //! The queue of a client's packs between its link and the input store.
 //!
 //! Packs wait here, because the store's pace varies: a pack of 500 small files takes far longer to lay out than to
-//! receive, and the network would stand idle meanwhile. The next pack is unpacked while one is written.
+//! receive, and the network would stand idle meanwhile. The next packs are unpacked while one is written.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use actix::Addr;
-use flotilla_messages::inputs::Pack;
+use flotilla_messages::inputs::{Digest, Pack};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::input_store::InputStore;
-use super::store_requests::{Put, StoreError, StoredPack};
+use super::store_requests::{Put, PutEarly, StoreError, StoredPack};
 use crate::net::link::LinkId;
 
 /// The compressed bytes that may wait, for each client.
 const ROOM: usize = 6 << 20;
 /// The bytes that a pack counts as at least, which limits the number of tiny ones.
 const LEAST: usize = 64 << 10;
+
+/// The number of packs that are unpacked while an earlier one is written. Each takes up to 1 MiB. For large files,
+/// unpacking takes longer than writing, so it should be done while small ones are written.
+const UNPACKED_AHEAD: usize = 12;
 
 /// The sending end of the queue. Clones share it.
 #[derive(Clone)]
@@ -45,25 +50,51 @@ impl Intake {
 }
 
 impl WaitingPacks {
-    /// Stores the packs for this job, and tells the result of each. Ends when the intake is gone.
+    /// Stores the packs for this job, and tells after each how many blobs are still to come. Calls `request` with
+    /// [`StoredPack::large`]. Ends when the intake is gone.
     pub async fn store(
         mut self,
         job: LinkId,
         inputs: Addr<InputStore>,
-        tell: impl Fn(Result<StoredPack, StoreError>),
+        request: impl Fn(Vec<Digest>),
+        tell: impl Fn(Result<usize, StoreError>),
     ) {
-        let (unpacked, mut ready) = mpsc::channel(1);
+        let (unpacked, mut ready) = mpsc::channel(UNPACKED_AHEAD);
+        // The parts of stored packs, whose memory is reused.
+        let spare = &RefCell::new(Vec::new());
         let unpacking = async move {
             while let Some((pack, _room)) = self.0.recv().await {
-                let unpack = move || pack.unpack().map(|unpacked| Put { job, pack, unpacked });
                 // The receiver lives as long as this does.
-                let _ = unpacked.send(tokio::task::spawn_blocking(unpack).await).await;
+                let Ok(place) = unpacked.reserve().await else { return };
+                let earlier = spare.borrow_mut().pop();
+                let unpack = move || {
+                    pack.unpack_over(earlier).map(|parts| Put { job, pack, unpacked: Arc::new(parts) })
+                };
+                place.send(tokio::task::spawn_blocking(unpack));
+            }
+        };
+        let store = async |put: Put| {
+            let parts = Arc::clone(&put.unpacked);
+            let StoredPack { left, large, has_early } =
+                inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
+            match left {
+                0 => spare.borrow_mut().clear(),
+                _ => spare.borrow_mut().extend(Arc::into_inner(parts)),
+            }
+            // First, so that the link is not idle while the early packs are laid out.
+            if !large.is_empty() {
+                request(large);
+            }
+            if has_early {
+                inputs.send(PutEarly(job)).await.map_err(|_| StoreError::Stopped)?
+            } else {
+                Ok(left)
             }
         };
         let storing = async {
             while let Some(put) = ready.recv().await {
-                tell(match put {
-                    Ok(Ok(put)) => inputs.send(put).await.unwrap_or(Err(StoreError::Stopped)),
+                tell(match put.await {
+                    Ok(Ok(put)) => store(put).await,
                     Ok(Err(error)) => Err(error.into()),
                     Err(_) => Err(StoreError::Stopped),
                 });

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use actix::Message;
 use flotilla_messages::Fingerprint;
@@ -76,7 +77,14 @@ pub struct SurveyInputs {
     pub root: Digest,
     /// Whether the answer may be [`Lack::All`].
     pub offers_all: bool,
+    /// The packs that came before the packet. They are dropped unless the answer is [`Lack::All`].
+    pub early: Vec<Pack>,
 }
+
+/// Returns whether a client that began now would be asked for all of its tree.
+#[derive(Message)]
+#[rtype(result = "bool")]
+pub struct IsStoreEmpty;
 
 /// What a job lacks.
 #[derive(Debug)]
@@ -95,8 +103,8 @@ pub struct Put {
     pub job: LinkId,
     /// The pack that arrived.
     pub pack: Pack,
-    /// Its content.
-    pub unpacked: Unpacked,
+    /// Its content. Shared, so that the sender can reuse its memory.
+    pub unpacked: Arc<Unpacked>,
 }
 
 /// The result of [`Put`].
@@ -106,7 +114,14 @@ pub struct StoredPack {
     pub left: usize,
     /// After the last directory of a client that sends all: the large files, which must be requested.
     pub large: Vec<Digest>,
+    /// Whether [`PutEarly`] must follow: all directories are known now, and there are early packs.
+    pub has_early: bool,
 }
+
+/// Stores the packs that came before the packet of the job on this link. Returns the number of blobs still to come.
+#[derive(Message)]
+#[rtype(result = "Result<usize, StoreError>")]
+pub struct PutEarly(pub LinkId);
 
 /// Stores a pack from another peer, provided that it contains only these blobs.
 #[derive(Message)]
@@ -184,6 +199,11 @@ pub enum Laid {
     /// Blobs have disappeared from the store, or are damaged.
     Lacking,
 }
+
+/// Saves the state of the workspace of the job on this link, which its first test need not wait for.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct SaveWorkspace(pub LinkId);
 
 /// Ends the job on this link. None of its processes may still be running.
 #[derive(Message)]

@@ -1,5 +1,6 @@
 //! The actor that starts and ends the proxies of peers.
 
+mod early_links;
 mod rescan;
 
 use std::cell::RefCell;
@@ -17,23 +18,24 @@ use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint, PeerNews, PeerPart};
 
+use self::early_links::EarlyLinks;
 use super::core::{Core, Effect, Input};
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
-use crate::content::inputs::{StatCache, Tree, scan};
+use crate::content::inputs::{StatCache, Tree, scan_in_batches};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::kit::reactor_now;
 use crate::kit::shell::run_later;
-use crate::net::link::{self, Open};
+use crate::net::link;
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
 use crate::run::changes::{InputWatch, SentChanges};
 use crate::run::daemon_client::PeerChange;
 use crate::run::launch::Launchers;
 use crate::run::options::{PeersOptions, RunOptions};
 use crate::run::proxy::{
-    CaseMaker, Distrust, JobTerms, PeerLimits, PeerProxy, ProxyEvent, StopProxy, Target,
+    CaseMaker, Distrust, FilesRead, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent, StopProxy,
+    Target,
 };
 use crate::run::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
-use crate::trust::TrustedKeys;
 
 /// Maximum time to tell peers that the run is over.
 const LAST_WORDS: Duration = Duration::from_secs(1);
@@ -70,7 +72,8 @@ pub(in crate::run) struct Peers {
     executors: BTreeMap<ExecutorId, usize>,
     /// The number of the last executor; 0 is this machine.
     last_executor: u32,
-    open: Open,
+    dialler: PortDialler,
+    early_links: EarlyLinks,
     launchers: Rc<Launchers>,
     over: bool,
     /// Emptied after each input; kept for its allocation.
@@ -136,6 +139,7 @@ impl Peers {
             tests: 0,
         };
         Self {
+            dialler: dialler(&peers),
             limits: PeerLimits { output_cap: options.output_cap, timeout: peers.timeout },
             core: Core::new(idle_local_executor.is_some(), peers.infra_wait),
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
@@ -155,7 +159,7 @@ impl Peers {
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,
-            open: Open::default(),
+            early_links: EarlyLinks::default(),
             over: false,
             effects: Vec::new(),
         }
@@ -223,7 +227,8 @@ impl Peers {
                 selection.chosen.retain(|place| selection.root.join(place).symlink_metadata().is_ok());
             }
             let mut cache = StatCache::load(cache);
-            let scanned = scan(&selection, &mut cache).map(|mut tree| {
+            let offer = |batch| own.do_send(FilesRead(batch));
+            let scanned = scan_in_batches(&selection, &mut cache, &offer).map(|mut tree| {
                 let changed = watch.scanned(std::mem::take(&mut tree.scanned));
                 ScannedInputs { tree, changed }
             });
@@ -262,23 +267,14 @@ impl Peers {
                 return self.handle(Input::Unusable(why), context);
             }
         };
-        let mut hello = Hello::of_this_build(0);
-        hello.versions.oldest = hello.versions.oldest.max(self.options.oldest_version);
         let job = Rc::new(JobTerms {
-            identity: Arc::clone(&self.options.identity),
-            trusted: self.options.trusted.iter().copied().collect::<TrustedKeys>(),
+            dialler: self.dialler.clone(),
             packet: WorkPacket { root: tree.root, ..self.packet.clone() },
             tree: Arc::new(tree),
             changed,
             max_heavy: self.max_heavy,
             keep_output: self.keep_output,
             limits: self.limits,
-            link: Rc::new(link::Settings {
-                timing: self.options.timing,
-                open: self.open.clone(),
-                level: log::Level::Debug,
-                ..link::Settings::new(hello)
-            }),
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
             cases: maker,
@@ -292,6 +288,7 @@ impl Peers {
         self.all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
+        self.early_links.close();
         self.follow_demand(context);
     }
 
@@ -313,7 +310,10 @@ impl Peers {
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         match &input {
-            Input::Unusable(why) => self.all_idle(why),
+            Input::Unusable(why) => {
+                self.early_links.close();
+                self.all_idle(why);
+            }
             Input::Usable(target) if !self.core.knows(target.key) => self.idle(&target.name, UNNEEDED),
             _ => {}
         }
@@ -360,7 +360,9 @@ impl Peers {
         let Some(job) = self.rescans.offered.get(&number).or(self.job.as_ref()) else { return };
         self.last_executor += 1;
         let executor = ExecutorId(self.last_executor);
-        self.proxies.insert(number, PeerProxy::new(executor, target, Rc::clone(job)).start());
+        let early_link = self.early_links.take(&target);
+        self.proxies
+            .insert(number, PeerProxy::new(executor, target, Rc::clone(job)).taking_over(early_link).start());
         self.executors.insert(executor, number);
     }
 
@@ -371,6 +373,18 @@ impl Peers {
         {
             self.scheduler.do_send(Rated { executor, permille });
         }
+    }
+}
+
+fn dialler(options: &PeersOptions) -> PortDialler {
+    let mut hello = Hello::of_this_build(0);
+    hello.versions.oldest = hello.versions.oldest.max(options.oldest_version);
+    let settings =
+        link::Settings { timing: options.timing, level: log::Level::Debug, ..link::Settings::new(hello) };
+    PortDialler {
+        identity: Arc::clone(&options.identity),
+        trusted: options.trusted.iter().copied().collect(),
+        settings: Rc::new(settings),
     }
 }
 
@@ -394,6 +408,14 @@ impl Actor for Peers {
                 self.estimate(reactor_now(), None, context);
             }
         }
+    }
+}
+
+impl Handler<FilesRead> for Peers {
+    type Result = ();
+
+    fn handle(&mut self, files: FilesRead, _: &mut Self::Context) {
+        self.early_links.offer(&files, &self.options.peers, &self.dialler);
     }
 }
 
@@ -485,8 +507,8 @@ impl Handler<PeerChange> for Peers {
     fn handle(&mut self, change: PeerChange, context: &mut Self::Context) {
         // A peer that is known by its address alone may show this key later.
         if let PeerChange::Distrusted { key, .. } = &change {
-            self.options.trusted.retain(|trusted| trusted != key);
-            self.job.iter().for_each(|job| job.trusted.remove(*key));
+            self.dialler.trusted.remove(*key);
+            self.early_links.close();
         }
         match change {
             PeerChange::Distrusted { key, reason } if self.job.is_some() => {
@@ -518,12 +540,13 @@ impl Handler<StopPeers> for Peers {
 
     fn handle(&mut self, _: StopPeers, context: &mut Self::Context) -> Self::Result {
         self.over = true;
+        self.early_links.close();
         self.handle(Input::End, context);
         let keys: BTreeMap<ExecutorId, Option<Fingerprint>> =
             self.executors.iter().map(|(&executor, &number)| (executor, self.core.key(number))).collect();
         let proxies: Vec<_> = std::mem::take(&mut self.proxies).into_values().collect();
         let (open, daemon, scheduler) =
-            (self.open.clone(), self.options.daemon.take(), self.scheduler.clone());
+            (self.dialler.settings.open.clone(), self.options.daemon.take(), self.scheduler.clone());
         let launchers = Rc::clone(&self.launchers);
         Box::pin(async move {
             if let (Some(daemon), Ok(rates)) = (daemon, scheduler.send(Rates).await) {

@@ -22,6 +22,9 @@ use flotilla_messages::{Fingerprint, PeerPart};
 use crate::run::proxy::Target;
 use crate::run::scheduler::Candidates;
 
+/// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
+/// machine for its copy.
+pub(super) const FEWEST: usize = 4;
 /// The first pause before a peer is dialled again; each further one is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// The longest pause.

@@ -5,7 +5,7 @@ mod opening;
 mod sending;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,6 +21,8 @@ use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};
 use super::core::{Core, Effect, Input, PeerLimits};
+use super::dialling::PortDialler;
+use super::early_link::EarlyLink;
 use super::event::ProxyEvent;
 use super::exchange::{Exchange, Grant, Holder};
 use super::gateway::Gateway;
@@ -33,11 +35,10 @@ use crate::content::inputs::Tree;
 use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
-use crate::net::link::{self, Close, Link, LinkEvent, LinkNews, SendMessage};
+use crate::net::link::{Close, Link, LinkEvent, LinkNews, SendMessage};
 use crate::run::changes::SentChanges;
 use crate::run::launch::Launchers;
 use crate::run::scheduler::Join;
-use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
 
 /// Time for the link to send its last messages after the proxy has ended.
@@ -45,10 +46,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The terms of the job, for all peers of a run.
 pub struct JobTerms {
-    /// The identity of this client.
-    pub identity: Arc<Identity>,
-    /// The keys that are accepted from a peer whose key is not known in advance.
-    pub trusted: TrustedKeys,
+    /// The identity of this client, and the settings of its links.
+    pub dialler: PortDialler,
     /// The tree of inputs.
     pub tree: Arc<Tree>,
     /// The files in which it differs from what the run began with.
@@ -61,8 +60,6 @@ pub struct JobTerms {
     pub keep_output: bool,
     /// What the run accepts from each peer.
     pub limits: PeerLimits,
-    /// The settings of the links.
-    pub link: Rc<link::Settings>,
     /// Starts the peers that are workers.
     pub launchers: Rc<Launchers>,
     /// The run's gateway, if it has one.
@@ -108,6 +105,10 @@ pub struct PeerProxy {
     job: Rc<JobTerms>,
     core: Core,
     link: Option<Addr<Link<WorkMessage>>>,
+    /// The link to take over at the start.
+    early_link: Option<Addr<EarlyLink>>,
+    /// The blobs that were sent on it.
+    sent_early: HashSet<Digest>,
     /// In place of a link, for a gateway.
     orders: Option<mpsc::UnboundedSender<WorkMessage>>,
     /// The task that starts a worker.
@@ -136,6 +137,8 @@ impl PeerProxy {
             job,
             core,
             link: None,
+            early_link: None,
+            sent_early: HashSet::new(),
             orders: None,
             launch: None,
             peer: None,
@@ -146,6 +149,12 @@ impl PeerProxy {
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
         }
+    }
+
+    /// Makes it take over this link instead of dialling. The link must have got only files of the job's tree.
+    #[must_use]
+    pub fn taking_over(self, early_link: Option<Addr<EarlyLink>>) -> Self {
+        Self { early_link, ..self }
     }
 
     /// Lets the core count time until the proxy is over.
@@ -181,7 +190,7 @@ impl PeerProxy {
     fn send_packet(&mut self, context: &mut Context<Self>) {
         let anybody = Identity::anonymous();
         let (identity, peer) = match self.peer {
-            Some(peer) => (&*self.job.identity, peer),
+            Some(peer) => (&*self.job.dialler.identity, peer),
             None => (&anybody, (anybody.fingerprint(), [0; 32])),
         };
         match self.packet(peer).sign(identity.signing_key()) {
@@ -253,7 +262,11 @@ impl CoreActor for PeerProxy {
             }
             Effect::SendAll => {
                 self.transfer(transfer::Input::Asked, context);
-                self.job.tree.all_small().into_iter().for_each(|batch| self.send_own(batch, context));
+                let sent = std::mem::take(&mut self.sent_early);
+                for mut batch in self.job.tree.all_small() {
+                    batch.retain(|digest| !sent.contains(digest));
+                    self.send_own(batch, context);
+                }
             }
             Effect::Make(leases) => {
                 let sent = self.job.changed.clone();

@@ -1,10 +1,7 @@
 //! Peers that are dialled only once the work is worth them: each costs a transfer, a workspace and a job host.
 
-use super::{Core, Effect, PeerState};
+use super::{Core, Effect, FEWEST, PeerState};
 
-/// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
-/// machine for its copy.
-const FEWEST: usize = 4;
 /// The most new dials for one input, so that the first peers run tests before the last have shaken hands.
 const MOST_AT_ONCE: usize = 24;
 

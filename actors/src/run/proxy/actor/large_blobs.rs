@@ -72,7 +72,7 @@ impl Handler<Granted> for PeerProxy {
             Grant::Own(digests) => self.send_own(digests, context),
             Grant::Elsewhere(digests, Holder { key, job }) => {
                 let Some(fetcher) = self.key() else { return };
-                let ticket = Ticket::issue(self.job.identity.signing_key(), &job, fetcher);
+                let ticket = Ticket::issue(self.job.dialler.identity.signing_key(), &job, fetcher);
                 let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
                 self.input(Input::Fetches(bytes), context);
                 for blobs in digests.chunks(MOST_FETCHED) {

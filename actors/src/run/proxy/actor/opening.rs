@@ -4,21 +4,21 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
+use actix::{ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use tokio::sync::mpsc::unbounded_channel;
 
 use super::{PeerProxy, Troubled};
 use crate::kit::shell::CoreActor;
-use crate::net::link::{Admission, Link, Tls, TlsError};
+use crate::net::link::Link;
 use crate::run::launch::{LaunchError, WorkerStart};
 use crate::run::proxy::core::Input;
+use crate::run::proxy::early_link::{EarlyLink, EarlyProgress, TakeOver};
 use crate::run::proxy::event::ProxyEvent;
 use crate::run::proxy::gateway::{GatewayEvent, GatewayJob};
 use crate::run::proxy::target::Reach;
 use crate::run::proxy::transfer;
-use crate::trust::TrustedKeys;
 
 #[derive(Message)]
 #[rtype(result = "()")]
@@ -27,11 +27,10 @@ struct FromGateway(GatewayEvent);
 impl PeerProxy {
     pub(super) fn open(&mut self, context: &mut Context<Self>) {
         match self.target.reach.clone() {
-            Reach::Port(address) => {
-                if let Err(error) = self.dial(address, context) {
-                    context.notify(Troubled(error.to_string()));
-                }
-            }
+            Reach::Port(address) => match self.early_link.take() {
+                Some(early) => self.take_over(&early, address, context),
+                None => self.dial(address, context),
+            },
             Reach::Worker(start) => self.start_worker(start, context),
             Reach::Gateway => self.start_gateway(context),
         }
@@ -45,15 +44,25 @@ impl PeerProxy {
         }
     }
 
-    fn dial(&mut self, address: SocketAddr, context: &mut Context<Self>) -> Result<(), TlsError> {
-        let keys = match self.target.key {
-            Some(key) => TrustedKeys::from_iter([key]),
-            None => self.job.trusted.clone(),
-        };
-        let tls = Tls::new(self.job.identity.signing_key(), Admission::TrustedKeys(keys))?;
-        let (settings, owner) = (Rc::clone(&self.job.link), context.address().recipient());
-        self.link = Some(Link::dial(self.executor.0.into(), address, self.target.key, &tls, settings, owner));
-        Ok(())
+    fn dial(&mut self, address: SocketAddr, context: &mut Context<Self>) {
+        let owner = context.address().recipient();
+        match self.job.dialler.dial(self.executor.0.into(), address, self.target.key, owner) {
+            Ok(link) => self.link = Some(link),
+            Err(error) => context.notify(Troubled(error.to_string())),
+        }
+    }
+
+    /// Goes on where an early link is, or dials if that has ended. Other messages wait meanwhile.
+    fn take_over(&mut self, early: &Addr<EarlyLink>, address: SocketAddr, context: &mut Context<Self>) {
+        let taken = early.send(TakeOver(context.address().recipient())).into_actor(self);
+        context.wait(taken.map(move |taken, this, context| {
+            let Ok(Some(progress)) = taken else { return this.dial(address, context) };
+            let EarlyProgress { link, begun, news, packing, blobs, bytes } = *progress;
+            (this.link, this.begun, this.sent_early) = (Some(link), begun, blobs);
+            this.transfer(transfer::Input::PackSent { packed: bytes, unpacked: 0 }, context);
+            news.into_iter().for_each(|news| this.handle(news, context));
+            this.packing = packing;
+        }));
     }
 
     fn start_worker(&mut self, start: WorkerStart, context: &mut Context<Self>) {
@@ -67,7 +76,8 @@ impl PeerProxy {
                 Ok(stream) => {
                     // The time in a queue is not that of a transfer.
                     this.begun = tokio::time::Instant::now();
-                    let (settings, owner) = (Rc::clone(&this.job.link), context.address().recipient());
+                    let (settings, owner) =
+                        (Rc::clone(&this.job.dialler.settings), context.address().recipient());
                     this.link = Some(Link::over(this.executor.0.into(), stream, settings, owner));
                 }
                 Err(LaunchError { reason, again }) => {
@@ -86,7 +96,7 @@ impl PeerProxy {
         Arc::clone(gateway).serve(GatewayJob { tree, packet, orders, events });
         self.orders = Some(to_gateway);
         // The end of the run waits for it, as for a link.
-        let (proxy, open) = (context.address(), self.job.link.open.enter());
+        let (proxy, open) = (context.address(), self.job.dialler.settings.open.enter());
         actix_rt::spawn(async move {
             while let Some(event) = incoming.recv().await {
                 proxy.do_send(FromGateway(event));

@@ -40,7 +40,7 @@ impl PeerProxy {
             while let Some(pack) = packs.recv().await {
                 let pack = pack.map_err(Some)?;
                 let gone = |_| None;
-                packing.found_queue(link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await.map_err(gone)?);
+                packing.found_queue(&pack, link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await.map_err(gone)?);
                 // Answered once the pack was handed to the link, so that packs do not pile up on the way.
                 proxy.send(Packed(pack)).await.map_err(gone)?;
             }
