@@ -175,7 +175,7 @@ def sending(_):
                         finally:
                             machines.close()
 
-                first, again = medians(9, once)
+                first, again = medians(9 if rate else 31, once)
             row(f"first sync of 10,000 files, {'over 100 Mbit/s' if rate else 'directly'}, against tar and zstd", first, target=1)
             if not rate:
                 row("unchanged tree: from the link to the first test", again, " ms", 60)
