@@ -19,7 +19,8 @@ fn flaky_since_a_run_and_between_two_commits() {
         &["mjsunit/a", "2"],
         &[since, "attempts FAIL, PASS", "rerun after an unexpected outcome"],
     );
-    assert!(!text.contains("run 3"), "{text}");
+    // The line of times may say "run 3 ms".
+    assert!(text.lines().all(|line| line.contains("time listed") || !line.contains("run 3")), "{text}");
     run(&tree, &["mjsunit/other"], 0);
     let fails = "FAIL since run 4, PASS in run 3: commits cccccccccc..dddddddddd";
     says(&tree, &["mjsunit/a"], &["The last run (5) does not have this test", "Run 4 ", since, fails]);
