@@ -6,13 +6,14 @@ benches/speed.py [SECTION...] [--test262 DIR] [--v8 DIR] [--before DIR] [--bin D
 shell    all of test262 on the built-in shell (--test262)
 warm     built-ins/Array on node with --warm, against `xargs -P2 node` (--test262, node)
 start    an empty run, a run of one test, the first test, and memory (--v8: a tree of V8 13.8)
-listing  all of test262; "cold" drops the system's caches (--test262, root)
-sending  10,000 files to a peer, on tmpfs, against tar and zstd (--test262, --v8, zstd; root and tc for the slow link)
+listing  all of test262; "cold" drops the system's caches (--test262, superuser)
+sending  10,000 files to a peer, on tmpfs, against tar and zstd (--test262, --v8, zstd; superuser and tc for the slow link)
 short    runs of 1 to 30 s, with three peers against without.
 
 A section that lacks something is skipped with a message. The directories default to FLOTILLA_TEST262 and the last of
-FLOTILLA_V8_TREES. --before names the release binaries of an older version, which then alternate with ours. Lower is better in
-every row. The exit code is 1 if a row is worse. All of it takes half an hour, on a machine that should be idle.
+FLOTILLA_V8_TREES. --bin names our release binaries (default: target/release). --before names the release binaries of an older
+version, which then alternate with ours. Lower is better in every row. The exit code is 1 if a row is worse. All of it takes
+half an hour, on a machine that should be idle.
 """
 
 import argparse
@@ -206,7 +207,7 @@ def short(work):
 
 sections = {section.__name__: section for section in (shell, warm, start, listing, sending, short)}
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("what", nargs="*")
+parser.add_argument("what", nargs="*", metavar="SECTION")
 for name, default in [("test262", os.environ.get("FLOTILLA_TEST262")), ("before", None), ("bin", f"{HERE}/../target/release"),
                       ("v8", (os.environ.get("FLOTILLA_V8_TREES", "").split() or [None])[-1])]:
     parser.add_argument(f"--{name}", type=lambda path: Path(path).resolve(), default=default)
