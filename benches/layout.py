@@ -5,7 +5,7 @@ benches/layout.py V8_TREE TEST262 [--bin DIR]
 
 A run calls a tenth of the runner's code, but the kernel maps code in pieces of 64 kB, so that half of it was resident. This
 script finds those functions with a breakpoint on each, in the release binary. Build again afterwards. Run it when
-`benches/speed.py start` has become worse: the list ages with the code, which costs memory and nothing else.
+`benches/speed.py start` has become worse: the list ages with the code, which costs memory and start-up time.
 
 Needs x86-64, nm and a C compiler; V8_TREE is one of V8 13.8.
 """

@@ -187,7 +187,7 @@ impl RecordStore {
         MOST_BYTES.saturating_sub(size)
     }
 
-    /// Returns the size of a record in bytes; 0 if there is none.
+    /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.
     pub fn size(&self, number: u64) -> u64 {
         self.path(number).metadata().map_or(0, |file| file.len())
     }

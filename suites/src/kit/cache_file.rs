@@ -19,7 +19,7 @@ use crate::syntax::read::read;
 /// The minimum age of a change in seconds, not counting the current one.
 const SETTLED: i64 = 2;
 
-/// Returns a hash that is the same in all runs of one build.
+/// Returns a hash that is stable across runs, but not across builds.
 pub fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);

@@ -47,8 +47,8 @@ fn tables_at(now: SystemTime, options: &Options, tree: &Detected) -> Result<Tabl
     Ok(tables)
 }
 
-/// Returns a line that changes with all that the tables depend on. `None` if a change might go unnoticed, or if the tree
-/// has none of their files.
+/// Returns the cache key as one line. Returns `None` if a change could go unnoticed, or if no file in [`SOURCES`]
+/// exists.
 fn key(now: SystemTime, options: &Options, tree: &Detected) -> Option<String> {
     let of_source = |path: &Path| match rustix::fs::stat(path) {
         Ok(found) => is_settled(&found, now).then(|| Some(stamp(&found))),
