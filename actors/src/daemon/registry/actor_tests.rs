@@ -1,6 +1,6 @@
 //! Tests of the registry's actor, which play discovery and the links.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::time::Instant;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler};
@@ -64,6 +64,8 @@ impl Handler<TrustOrder> for Links {
 struct Host {
     registry: Addr<PeerRegistry>,
     heard: UnboundedReceiver<Request>,
+    /// The Work port of the peers, which the registry dials once it has a link.
+    work: TcpListener,
     _home: TempDir,
 }
 
@@ -111,7 +113,7 @@ impl Host {
             links.recipient(),
             watch("registry"),
         ));
-        Self { registry, heard, _home: dir }
+        Self { registry, heard, work: TcpListener::bind("127.0.0.1:0").unwrap(), _home: dir }
     }
 
     async fn notice(&self, notice: Notice) {
@@ -126,36 +128,40 @@ impl Host {
         let shown = self.registry.send(GetPeers).await.unwrap();
         shown.peers.into_iter().find(|peer| peer.fingerprint == key).unwrap()
     }
-}
 
-fn peer(key: Fingerprint, boot: u64) -> Peer {
-    let presence = Presence {
-        boot,
-        sequence: 1,
-        interval: 5,
-        protocol: (SUPPORTED_VERSIONS.oldest, SUPPORTED_VERSIONS.newest),
-        work_port: 9992,
-        status_port: 9994,
-        unicast_port: 7,
-        jobs: 4,
-        serial: 0,
-        label: None,
-    };
-    let addresses = vec!["10.0.0.2:0".parse().unwrap(), "10.0.0.1:0".parse().unwrap()];
-    let last_heard = Instant::now();
-    Peer {
-        fingerprint: key,
-        key: key.0,
-        presence,
-        addresses,
-        last_heard,
-        contact: Contact::None,
-        distant: false,
+    fn work_address(&self) -> SocketAddr {
+        self.work.local_addr().unwrap()
+    }
+
+    fn peer(&self, key: Fingerprint, boot: u64) -> Peer {
+        let presence = Presence {
+            boot,
+            sequence: 1,
+            interval: 5,
+            protocol: (SUPPORTED_VERSIONS.oldest, SUPPORTED_VERSIONS.newest),
+            work_port: self.work_address().port(),
+            status_port: 9994,
+            unicast_port: 7,
+            jobs: 4,
+            serial: 0,
+            label: None,
+        };
+        let addresses = vec!["127.0.0.2:0".parse().unwrap(), "127.0.0.1:0".parse().unwrap()];
+        let last_heard = Instant::now();
+        Peer {
+            fingerprint: key,
+            key: key.0,
+            presence,
+            addresses,
+            last_heard,
+            contact: Contact::None,
+            distant: false,
+        }
     }
 }
 
 fn linked(key: Fingerprint) -> [LinkReport; 2] {
-    let address = "10.0.0.1:4711".parse().unwrap();
+    let address = "127.0.0.1:4711".parse().unwrap();
     [
         LinkReport::Linked { key, address, hello: Hello::of_this_build(4) },
         LinkReport::Shown { key, view: LinkView::Up { suspected: false } },
@@ -166,12 +172,12 @@ fn linked(key: Fingerprint) -> [LinkReport; 2] {
 async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
     let mut host = Host::new().await;
     let stranger = Fingerprint([9; 32]);
-    host.notice(Notice::Dial(peer(stranger, 1))).await;
-    let mut other = peer(friend(), 1);
+    host.notice(Notice::Dial(host.peer(stranger, 1))).await;
+    let mut other = host.peer(friend(), 1);
     other.presence.protocol = (SUPPORTED_VERSIONS.newest + 1, SUPPORTED_VERSIONS.newest + 2);
     host.notice(Notice::Dial(other)).await;
-    host.notice(Notice::Dial(peer(friend(), 1))).await;
-    let addresses = vec!["10.0.0.2:9994".parse().unwrap(), "10.0.0.1:9994".parse().unwrap()];
+    host.notice(Notice::Dial(host.peer(friend(), 1))).await;
+    let addresses = vec!["127.0.0.2:9994".parse().unwrap(), "127.0.0.1:9994".parse().unwrap()];
     assert_eq!(host.heard.recv().await, Some(Request::DialPeer(friend(), addresses)));
     assert!(host.view(stranger).await.obstacle.unwrap().contains("not trusted"));
     assert_eq!(host.view(friend()).await.jobs, Some(4));
@@ -181,7 +187,7 @@ async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
 #[actix_rt::test]
 async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     let host = Host::new().await;
-    host.notice(Notice::Updated(peer(friend(), 1))).await;
+    host.notice(Notice::Updated(host.peer(friend(), 1))).await;
     for report in linked(friend()) {
         host.report(report).await;
     }
@@ -196,7 +202,7 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     assert!(view.load.is_none() && view.platform.is_some());
     host.notice(Notice::Gone { fingerprint: friend(), why: Why::Silent }).await;
     assert!(!host.view(friend()).await.present);
-    host.notice(Notice::Updated(peer(friend(), 2))).await;
+    host.notice(Notice::Updated(host.peer(friend(), 2))).await;
     let view = host.view(friend()).await;
     assert!(view.present && view.platform.is_none(), "{view:#?}");
 }
@@ -215,15 +221,15 @@ async fn the_address_of_a_spare_peer_is_given_only_after_a_link_has_proved_it() 
     let mut host = Host::new().await;
     tokio::time::pause();
     host.report(LinkReport::Shown { key: friend(), view: LinkView::Spare }).await;
-    host.notice(Notice::Dial(peer(friend(), 1))).await;
+    host.notice(Notice::Dial(host.peer(friend(), 1))).await;
     assert_eq!(host.registry.send(GetWorkAddress(friend())).await.unwrap(), None);
     assert!(matches!(host.heard.try_recv(), Ok(Request::DialPeer(..))));
     let address = host.registry.send(GetWorkAddress(friend()));
     for report in linked(friend()) {
         host.report(report).await;
     }
-    assert_eq!(address.await.unwrap(), "10.0.0.1:9992".parse().ok());
+    assert_eq!(address.await.unwrap(), Some(host.work_address()));
     host.report(LinkReport::Shown { key: friend(), view: LinkView::Spare }).await;
     let view = host.view(friend()).await;
-    assert_eq!((view.address.as_deref(), view.obstacle), (Some("10.0.0.1:9992"), None));
+    assert_eq!((view.address, view.obstacle), (Some(host.work_address().to_string()), None));
 }
