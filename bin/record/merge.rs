@@ -47,9 +47,10 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     }
     merger.parts = parts;
     let merged = add(store, &mut || merger.next_line());
-    // Only the end of a log shows that its run goes on, which explains more than any other error.
-    let running = |part: &mut RunReader| part.play(&mut |_| {}).ok().and_then(|()| part.check_ended().err());
-    merged.map_err(|error| merger.parts.iter_mut().find_map(running).unwrap_or(error))
+    // Only the end of a log shows that its run goes on or was killed, which explains more than any other error.
+    let unfinished =
+        |part: &mut RunReader| part.play(&mut |_| {}).ok().and_then(|()| check_whole(part).err());
+    merged.map_err(|error| merger.parts.iter_mut().find_map(unfinished).unwrap_or(error))
 }
 
 /// Makes a record of all lines, or none.
@@ -81,12 +82,19 @@ fn next_of_ended(reader: &mut RunReader) -> Result<Option<EventLine>, RecordErro
 }
 
 fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
-    match next_of_ended(reader)? {
-        None if reader.state() == RunState::Cut => {
-            Err(RecordError::Merge(format!("{} was killed, or its log is truncated", reader.name())))
-        }
+    match reader.next_line()? {
+        None => check_whole(reader).map(|()| None),
         line => Ok(line),
     }
+}
+
+/// Fails unless a log that was read to its end has the end of its run.
+fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
+    reader.check_ended()?;
+    if reader.state() == RunState::Cut {
+        return Err(RecordError::Merge(format!("{} was killed, or its log is truncated", reader.name())));
+    }
+    Ok(())
 }
 
 #[derive(Default)]
