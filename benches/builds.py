@@ -4,7 +4,7 @@
 usage: benches/builds.py TREE OUT KIND     writes OUT/v8_build_config.json, d8 and the programs of the other suites
        benches/builds.py --kinds
 
-TREE is V8 6.7 to 13.8. Which keys the file has, and which GN variable each shows, is read from the action
+TREE is V8 6.7 or later. Which keys the file has, and which GN variable each shows, is read from the action
 v8_dump_build_config; the values of the variables are those below, for x64 on Linux. Programs that list their own tests
 name a few, including those in their status file. Needs cc.
 """
@@ -45,6 +45,8 @@ KINDS = {
     "tsan": {"is_tsan": True},
     "ubsan": {"is_ubsan": True, "is_ubsan_vptr": True},
     "msan": {"is_msan": True},
+    "corruption-api": {"is_asan": True, "v8_enable_memory_corruption_api": True},
+    "hardware-sandbox": {"v8_enable_sandbox_hardware_support": True},
     "cfi": {"is_cfi": True},
     "predictable": {"v8_enable_verify_predictable": True},
     "lite": {"v8_enable_lite_mode": True, "v8_jitless": True, "v8_enable_webassembly": False,
@@ -103,7 +105,10 @@ def dumped(tree):
 def config(tree, kind):
     gn = {**RELEASE, **KINDS[kind]}
     derived(gn, trees.version(tree))
-    return {key: gn.get(variable, False) for key, variable in dumped(tree)}
+    # A tree that has the runner of one version and the tests of another has the keys of both in its own build.
+    own = pathlib.Path(tree) / "out" / "build" / "v8_build_config.json"
+    further = json.loads(own.read_text()) if own.exists() else {}
+    return further | {key: gn.get(variable, False) for key, variable in dumped(tree)}
 
 
 def listed(tree, suite):

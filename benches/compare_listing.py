@@ -1,22 +1,15 @@
-#!/usr/bin/env python3
-"""Compares a listing with one that V8's own classes made, test by test.
+"""Compares a listing with one that V8's own classes made, test by test, for trees up to V8 9.7.
 
-usage: compare_listing.py OURS REFERENCE [--python2] [--outdir DIR]
-
-OURS is the output of `runner --list --list-format json`, REFERENCE the JSON lines of list_modern.py (or a file of
-listings.py's cache, .gz); OURS may be `-`. Everything must be equal, in order, except
-- with --python2, what depends on the order of a Python 2 dictionary in V8: the order of one test's variants, the index
-  of the variant at the end of the id, and the order of test262's feature flags;
+Ours is the output of `runner --list --list-format json`, the reference that of list_modern.py. Everything must be equal,
+in order, except
+- what depends on the order of a Python 2 dictionary in V8: the order of one test's variants, the index of the variant at
+  the end of the id, and the order of test262's feature flags;
 - the position of heavy tests among the others, which depends on scheduling;
 - the path of a symbolizer in the sanitizers' options, which V8 names even if it does not exist.
---outdir is the build directory as named in OURS; in REFERENCE it is out/build. Exits with 1 if anything differs.
 """
-import argparse
 import collections
-import gzip
 import json
 import re
-import sys
 
 INDEX = re.compile(r'\.VariantProc-(.*?)-(strict-)?\d+(-fail-phase-reverse)?(?=$|\.)')
 SYMBOLIZER = re.compile(r'(?:^|[: ])external_symbolizer_path=[^: ]*')
@@ -28,14 +21,13 @@ JUDGED = OPTIONAL - {'heavy', 'reason'}
 
 
 class Reading:
-    """Normalizes the tests of both sides."""
+    """Normalizes the tests of both sides. `outdir` is the build directory in ours; in the reference it is out/build."""
 
-    def __init__(self, python2=False, outdir=None):
-        self.python2 = python2
+    def __init__(self, outdir):
         self.outdir = outdir
 
     def id(self, id):
-        return INDEX.sub(r'.VariantProc-\1-\2N\3', id) if self.python2 else id
+        return INDEX.sub(r'.VariantProc-\1-\2N\3', id)
 
     def argv(self, suite, words):
         if self.outdir:
@@ -43,7 +35,7 @@ class Reading:
         if suite == 'debugging':
             # V8 lists the interpreter that runs its own runner.
             return ['python'] + words[1:]
-        if not self.python2 or suite != 'test262' or '--ignore-unhandled-promises' not in words:
+        if suite != 'test262' or '--ignore-unhandled-promises' not in words:
             return words
         start = words.index('--ignore-unhandled-promises')
         end = len(words) - words[::-1].index('--no-arguments')
@@ -66,12 +58,6 @@ class Reading:
         if isinstance(judge, dict):
             found.update((key, judge[key]) for key in OPTIONAL & judge.keys())
             found['predictable'] = judge.get('kind') == 'allocations'
-        elif judge:
-            # The format of suites/examples/list.rs.
-            detail = test['judge_detail']
-            found['fails'] = detail[0] if judge == 'template' else None
-            found['exception'] = detail[0] if judge == 'exception' else None
-            found['negative'] = judge == 'exception' and detail[1]
         if 'reason' in found:
             # V8 gives a reason only for contradictions.
             reason = found['reason'] or ''
@@ -83,9 +69,6 @@ class Reading:
 
     def theirs(self, line):
         test = json.loads(line)
-        if 'listing' in test:
-            # The first line of a cached listing.
-            return None
         found = self.common(test, test['procid'])
         found.update({
             'heavy': test.get('heavy', False), 'reason': test.get('expected_failure_reason'),
@@ -118,19 +101,15 @@ class Comparison:
     """The counts of a comparison, and its first differences as text."""
 
     def __init__(self):
-        self.ours = self.theirs = self.compared = self.different = 0
+        self.different = 0
         self.only_ours = self.only_theirs = 0
-        # Tests that would run on both sides.
-        self.would = self.would_ours = 0
+        # The tests that V8 would run.
+        self.would = 0
         self.first = []
         self.order = None
-        self.keys = collections.Counter()
-        self.missing_keys = set()
-        # The exit code of a runner that wrote no listing.
-        self.failed = 0
 
     def equal(self):
-        return not self.failed and not self.total() and self.order is None
+        return not self.total() and self.order is None
 
     def total(self):
         return self.different + self.only_ours + self.only_theirs
@@ -140,13 +119,10 @@ class Comparison:
             self.first.append(text)
 
     def pair(self, ours, theirs):
-        self.compared += 1
-        self.missing_keys |= OPTIONAL - ours.keys()
         found = differing(ours, theirs)
         if not found:
             return
         self.different += 1
-        self.keys.update(found.keys())
         lines = [f"{theirs['id']} ({theirs['variant']})"]
         for key, (a, b) in found.items():
             lines.append(f'  {key}\n    ours:      {a}\n    reference: {b}')
@@ -164,20 +140,14 @@ def compare(ours, theirs, reading):
     last = [None, None]
 
     def take(side):
-        for line in sources[side]:
-            test = reads[side](line)
-            if test is not None:
-                break
-        else:
+        line = next(sources[side], None)
+        if line is None:
             return False
+        test = reads[side](line)
         if side:
-            result.theirs += 1
             result.would += not test['skipped']
             if test['heavy']:
                 heavy.add((test['suite'], test['name']))
-        else:
-            result.ours += 1
-            result.would_ours += not test['skipped']
         name = test['suite'], test['name']
         if name != last[side]:
             last[side] = name
@@ -215,28 +185,3 @@ def compare(ours, theirs, reading):
             result.order = f"test {at + 1} is {'/'.join(names[0][at])}, in the reference {'/'.join(names[1][at])}"
             result.say('the order differs: ' + result.order)
     return result
-
-
-def opened(name):
-    if str(name).endswith('.gz'):
-        return gzip.open(name, 'rt')
-    return sys.stdin if name == '-' else open(name)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('ours')
-    parser.add_argument('reference')
-    parser.add_argument('--python2', action='store_true')
-    parser.add_argument('--outdir')
-    options = parser.parse_args()
-    result = compare(opened(options.ours), opened(options.reference), Reading(options.python2, options.outdir))
-    print('\n'.join(result.first))
-    if result.missing_keys:
-        print('not compared, since OURS lacks them: ' + ' '.join(sorted(result.missing_keys)))
-    print(f'{result.compared} tests compared, {result.total()} different')
-    sys.exit(not result.equal())
-
-
-if __name__ == '__main__':
-    main()

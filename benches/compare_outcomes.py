@@ -95,16 +95,11 @@ def classic(tree, outdir, suite, variants, timeout, work):
     return len(lines), v8, total, found
 
 
-def sampled(tree, outdir, suite, variants, size, work):
+def sampled(tree, outdir, suite, variants, size):
     """Names of the suite's tests, evenly spread, that amount to about `size` runs."""
-    listing = work / "listing.jsonl"
-    subprocess.run([trees.python_of(tree), trees.HERE / "list_modern.py", tree, outdir, listing, variants, suite],
-                   stdout=subprocess.DEVNULL, check=True)
-    runs = collections.Counter()
-    for line in open(listing):
-        test = json.loads(line)
-        if not test["skipped"]:
-            runs[f"{test['suite']}/{test['name']}"] += 1
+    command = [trees.runner(), "--root", tree, "--no-config", "--outdir", outdir, f"--variants={variants}", "--list", suite]
+    listed = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    runs = collections.Counter(line.rpartition(" (")[0] for line in listed.splitlines())
     step = max(1, sum(runs.values()) / size)
     names, seen, next_run = [], 0, 0.0
     for name, number in runs.items():
@@ -118,7 +113,7 @@ def sampled(tree, outdir, suite, variants, size, work):
 def modern(tree, options, common, suite, work):
     names = [suite]
     if options.sample:
-        names = sampled(tree, options.outdir, suite, options.variants, options.sample, work)
+        names = sampled(tree, options.outdir, suite, options.variants, options.sample)
     # A sample is cached under another label, since it is another set of tests.
     label = suite.replace("/", "_").replace("*", "all")
     if options.sample:

@@ -57,3 +57,11 @@ def python_of(tree):
     if not found:
         sys.exit(f"V8 {'.'.join(map(str, version(tree)))} needs {names[1][0]} (or {names[0]})")
     return found
+
+
+def own_listing(tree, outdir, variants, suite, file):
+    """The command, for the tree's root, with which V8's own runner lists tests. Up to V8 9.7 it writes them to `file`."""
+    if version(tree) < PYTHON3_FROM:
+        return [python_of(tree), HERE / "list_modern.py", tree, outdir, file, variants, suite]
+    script = HERE.parent / "suites" / "src" / "v8" / "own_listing.py"
+    return [python_of(tree), "-B", script, "", f"--outdir={outdir}", f"--variants={variants}", suite]

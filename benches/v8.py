@@ -92,11 +92,10 @@ def measure(options, tree, work):
                     lambda: through_xargs.run(tree), options.runs, "<= 1.00")
     measuring.pairs("whole run against run-tests.py -j2", runner("-j2", "mjsunit"),
                     lambda: measuring.run(v8, cwd=tree, good=(0, 1)), min(options.runs, 3), "<= 0.20")
-    lister = trees.HERE / "list_modern.py"
+    lister = trees.own_listing(tree, out, "exhaustive", "mjsunit", "/dev/null")
     measuring.pairs("listing mjsunit exhaustive against V8's own listing",
                     runner("--list-format=json", "--variants=exhaustive", "mjsunit", good=(0,)),
-                    lambda: measuring.run([python, lister, tree, out, "/dev/null", "exhaustive", "mjsunit"], cwd=tree,
-                                          good=(0,)),
+                    lambda: measuring.run(lister, cwd=tree, good=(0,)),
                     options.runs, "<= 0.10")
 
     print("\n| what | median | worst | target |\n|---|---|---|---|")

@@ -49,7 +49,7 @@ fn reports(events: impl Iterator<Item = Event>, context: &Context, cases: &Arc<d
     let paths = ["junit", "json", "flakiness", "schedule"].map(|name| dir.path().join(name));
     let (console, context, cases) = (|| screen.console(true), || context.clone(), || Arc::clone(cases));
     let mut reporters: [Box<dyn Reporter>; _] = [
-        Box::new(Header::new(console())),
+        Box::new(Header::new(console(), false)),
         Box::new(Explain::new(console(), cases())),
         Box::new(Verbose::new(console(), context(), false)),
         Box::new(Plain::new(console(), context())),

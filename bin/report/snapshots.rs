@@ -105,7 +105,7 @@ fn known() -> Arc<dyn Cases> {
 
 #[test]
 fn header() {
-    assert_snapshot!(shown(Header::new, StopReason::Interrupted));
+    assert_snapshot!(shown(|console| Header::new(console, false), StopReason::Interrupted));
 }
 
 #[test]

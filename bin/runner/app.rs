@@ -30,25 +30,41 @@ use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
 use crate::runner::unstarted::Unstarted;
-use crate::runner::{choosing, list, node, overview, subcommand};
+use crate::runner::{choosing, list, node, overview, quiet, subcommand, verify};
 
 /// Runs the command line. Returns the exit code.
-pub fn main(cli: Cli) -> u8 {
+pub fn main(mut cli: Cli) -> u8 {
     let shell = cli.settings.shell.clone();
+    let list = match cli.add_listed_tests() {
+        Ok(list) => list,
+        Err(error) => return fail(&error.into()),
+    };
     match execute(cli).map_err(|error| error.explained(shell.as_deref())) {
         Ok(code) => code,
         // The reader of a list has closed the pipe (`runner --list | head`): not an error.
         Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
         Err(error) => {
-            notice!("runner: {error}");
-            error.exit_code()
+            let code = fail(&error);
+            for place in list.iter().flat_map(|list| list.places(error.unknown_names())) {
+                notice!("    --test-list: {place}");
+            }
+            code
         }
     }
+}
+
+/// Prints an error, and returns its exit code.
+fn fail(error: &AppError) -> u8 {
+    notice!("runner: {error}");
+    error.exit_code()
 }
 
 fn execute(mut cli: Cli) -> Result<u8, AppError> {
     if cli.settings.no_sorting && cli.shuffle.is_some() {
         return Err(AppError::TwoOrders);
+    }
+    if cli.verifies {
+        check_verifiable(&cli)?;
     }
     let logs = EventLogs::new(cli.control.events.as_deref()).map_err(run::Error::from)?;
     let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
@@ -209,7 +225,9 @@ fn all_match(
     let lines: Vec<String> = unmatched.iter().map(left_out::no_test).chain(excluded).collect();
     if !lines.is_empty() {
         let why = lacking.iter().map(|data| data.line.clone());
-        return Err(AppError::Unmatched(lines.into_iter().chain(why).collect::<Vec<_>>().join("\nrunner: ")));
+        let message = lines.into_iter().chain(why).collect::<Vec<_>>().join("\nrunner: ");
+        let names = unmatched.into_iter().map(|one| one.selector).collect();
+        return Err(AppError::UnknownTests { message, names });
     }
     for text in idle.iter().filter(|_| first) {
         notice!("runner: warning: --exclude '{text}' has no effect: none of its tests is selected");
@@ -336,8 +354,7 @@ fn once(
     }
     if matches!(purpose, Purpose::Look) {
         let keys = rerun.as_ref().map(LastRun::keys);
-        let selected = list::Selected { keys: keys.as_ref(), names: &printed_names };
-        return look(cli, &tree, selected).map(|()| left_out::least_exit_code(&tree)).map_err(AppError::List);
+        return look(cli, &tree, &options, list::Selected { keys: keys.as_ref(), names: &printed_names });
     }
     let mut cases = in_named_variants(&tree, printed_names);
     if let Some(last) = &rerun {
@@ -354,6 +371,7 @@ fn once(
         // Done above.
         Purpose::Look => return Ok(0),
     };
+    let settings = &quiet::applied(settings, &tree, first);
     let code = run::run(Run {
         header: begin_round(cli, &tree, first),
         first,
@@ -400,6 +418,19 @@ fn begin_round(cli: &Cli, tree: &Products, first: bool) -> RunHeader {
     overview::header(tree, asked)
 }
 
+/// Fails if tests are chosen in a way that the tree's own runner does not know.
+fn check_verifiable(cli: &Cli) -> Result<(), AppError> {
+    let options = [
+        (!cli.choosing.exclude.is_empty(), "--exclude"),
+        (!cli.choosing.filter.is_empty(), "--filter"),
+        (cli.control.rerun_failed.is_some(), "--rerun-failed"),
+    ];
+    match options.into_iter().find(|(is_given, _)| *is_given) {
+        Some((_, option)) => Err(AppError::NotVerifiable(option)),
+        None => Ok(()),
+    }
+}
+
 /// Fails if the tests cannot run, or cannot give a report that was asked for.
 fn check_runnable(cli: &Cli, tree: &Products) -> Result<(), AppError> {
     if cli.test262.conformance.is_some() && !tree.has_labels() {
@@ -413,8 +444,20 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
+/// Verifies or lists the tests. Returns the exit code.
+fn look(cli: &Cli, tree: &Products, options: &Options, selected: list::Selected<'_>) -> Result<u8, AppError> {
+    if cli.verifies {
+        if selected.names.any() {
+            return Err(AppError::NotVerifiable("a variant after the name of a test"));
+        }
+        return Ok(verify::verify(tree, options)?);
+    }
+    print(cli, tree, selected).map_err(AppError::List)?;
+    Ok(left_out::least_exit_code(tree))
+}
+
 /// Prints what the options for looking without running ask for.
-fn look(cli: &Cli, tree: &Products, selected: list::Selected<'_>) -> io::Result<()> {
+fn print(cli: &Cli, tree: &Products, selected: list::Selected<'_>) -> io::Result<()> {
     let format = cli.list_format.unwrap_or(ListFormat::Text);
     if cli.cat && !cli.list && cli.list_format.is_none() {
         list::sources(tree)

@@ -1,8 +1,8 @@
-//! `--exclude` and `--filter`, which choose tests besides TESTS, and the seed of `--shuffle`.
+//! `--test-list`, `--exclude` and `--filter`, which choose tests besides TESTS, and the seed of `--shuffle`.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
@@ -17,6 +17,10 @@ options! {
     /// Options that choose tests besides TESTS.
     #[derive(Debug, Default, Args)]
     pub struct Choosing {
+        /// Also run the tests in this file, which has one of TESTS on each line. Comments begin with #.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Test selection")]
+        pub test_list: Option<PathBuf>,
+
         /// Do not run these tests; takes the same forms as TESTS. Can be repeated.
         [harmless] #[arg(long, value_name = "TESTS", help_heading = "Test selection")]
         pub exclude: Vec<OsString>,

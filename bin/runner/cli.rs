@@ -17,6 +17,7 @@ use crate::runner::legacy::Legacy;
 use crate::runner::node::Node;
 use crate::runner::settings::{Framework, ListFormat, Settings};
 use crate::runner::special::Special;
+use crate::runner::test_list::{TestList, TestListError};
 use crate::runner::test262::Test262;
 
 /// The end of `runner --help`. The manual page keeps only lines that begin with a blank, and empty ones.
@@ -37,6 +38,7 @@ Subcommands:
   history        Show durations, flaky tests and changed outcomes of earlier runs
   diff           Compare the results of two runs
   peers          Show the machines that a run with these options would use, and why not
+  verify         Compare the tests that would run with those of V8's or Node's own runner
   worker         Run tests for another runner (see --launch)
   shell          Run scripts in the built-in shell
   completions    Print completions for a shell
@@ -60,7 +62,7 @@ options! {
     #[command(
         name = "runner",
         version = manual::version(),
-        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|diff|peers|worker|shell|completions|man|help ...",
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|diff|peers|verify|worker|shell|completions|man|help ...",
         max_term_width = 110,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.
@@ -84,8 +86,8 @@ options! {
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub no_config: bool,
 
-        /// Refuse settings in the tree's runner.toml that choose programs or peers. With --list or --cat, run no
-        /// command to list tests.
+        /// Refuse settings in the tree's runner.toml that choose programs or peers. Do not let Python evaluate
+        /// V8's tables. With --list or --cat, run no command to list tests.
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub untrusted_tree: bool,
 
@@ -147,6 +149,10 @@ options! {
         [none] #[arg(skip)]
         pub shows_peers: bool,
 
+        /// Whether this is the command line of `runner verify`.
+        [none] #[arg(skip)]
+        pub verifies: bool,
+
         /// How to run the failed tests of this command line again.
         [none] #[arg(skip)]
         pub rerun: Option<Rerun>,
@@ -191,9 +197,20 @@ options! {
 }
 
 impl Cli {
-    /// Whether tests are only listed or printed, and none runs.
+    /// Adds the tests of `--test-list` to TESTS, and returns that list.
+    ///
+    /// # Errors
+    /// [`TestListError`]
+    pub fn add_listed_tests(&mut self) -> Result<Option<TestList>, TestListError> {
+        let Some(path) = &self.choosing.test_list else { return Ok(None) };
+        let list = TestList::read(path, self.tests.is_empty())?;
+        self.tests.extend(list.tests.iter().map(|(_, test)| test.into()));
+        Ok(Some(list))
+    }
+
+    /// Whether tests are only listed, printed or verified, and none runs.
     pub fn lists(&self) -> bool {
-        self.list || self.list_format.is_some() || self.cat
+        self.list || self.list_format.is_some() || self.cat || self.verifies
     }
 }
 

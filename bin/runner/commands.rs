@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use clap::{Args, Command, CommandFactory, FromArgMatches};
+use clap::{Arg, Args, Command, CommandFactory, FromArgMatches};
 
 use crate::helper_process::run_shell;
 use crate::manual::{self, CompletionsArgs, ManArgs, PagesError};
@@ -17,7 +17,7 @@ pub const BRIEF: &str = "\
 Runs a JavaScript engine's test suites: V8's, Node's, test262 and your own.
 
 Usage: runner [OPTIONS] [TESTS]...           run tests [default: all]
-       runner why|runs|history|diff ...      other commands, see runner help
+       runner why|runs|history|verify ...    other commands, see runner help
 TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
 
 --root DIR                  test tree [default: this directory or one above it]
@@ -59,6 +59,7 @@ pub fn run(words: Vec<OsString>) -> ExitCode {
         "history" => return ExitCode::from(history_command::main(words)),
         "diff" => return ExitCode::from(diff::main(words)),
         "peers" => return ExitCode::from(peers(words)),
+        "verify" => return ExitCode::from(verify(words)),
         "worker" => return ExitCode::from(worker::main(words)),
         "shell" => return run_shell(rest),
         "completions" => {
@@ -94,6 +95,7 @@ pub fn whole() -> Command {
         about("history", history_command::command()),
         about("diff", diff::command()),
         about("peers", peers_command()),
+        about("verify", verify_command()),
         about("worker", worker::WorkerCommand::command()),
         Command::new("shell").about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
         about("completions", of::<CompletionsArgs>()).about("Prints completions for a shell"),
@@ -116,17 +118,46 @@ pub fn peers_command() -> Command {
              Exit codes:\n  0  all machines that the run would ask can be used\n  1  some cannot\n  2  an invalid option, or no tree\n  \
              5  the tree cannot be read",
         )
-        .mut_args(|arg| {
-            let is_shown = !arg.is_hide_set() && arg.get_help_heading().is_some_and(|it| SHOWN.contains(&it));
-            arg.hide(!is_shown)
-        })
+        .mut_args(|arg| shown_under(arg, &SHOWN))
+}
+
+/// The command line of `runner verify`: that of a run. Its help shows only the options that choose builds and tests.
+pub fn verify_command() -> Command {
+    const SHOWN: [&str; 2] = ["Test selection", "Tree and engine"];
+    Cli::command()
+        .name("runner verify")
+        .bin_name("runner verify")
+        .override_usage("runner verify [OPTIONS] [TESTS]...")
+        .about("Compares the tests that would run with those of the tree's own runner")
+        .after_help(
+            "For V8 from 9.8 on (tools/run-tests.py) and Node.js (tools/test.py), with the python3 in PATH. No test runs.\n\
+             Names, variants, arguments, environment, time limits and expected outcomes are compared. Other options of a run\n\
+             can be given too, such as --extra-flags. The tree's runner has an hour, unless --list-timeout is given.\n\n\
+             Exit codes:\n  0  the runners agree, apart from intended differences\n  1  they do not\n  \
+             2  an invalid option, or no tree\n  5  the tree's runner could not be asked",
+        )
+        .mut_args(|arg| shown_under(arg, &SHOWN))
+}
+
+/// Hides an option unless it has one of these headings.
+fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
+    let is_shown = !arg.is_hide_set() && arg.get_help_heading().is_some_and(|it| headings.contains(&it));
+    arg.hide(!is_shown)
 }
 
 fn peers(words: Vec<OsString>) -> u8 {
-    let cli =
-        Cli::from_arg_matches(&peers_command().get_matches_from(words)).unwrap_or_else(|error| error.exit());
+    app::main(Cli { shows_peers: true, ..options_of_run(peers_command(), words) })
+}
+
+fn verify(words: Vec<OsString>) -> u8 {
+    app::main(Cli { verifies: true, ..options_of_run(verify_command(), words) })
+}
+
+/// Parses the command line of a subcommand that takes the options of a run, and starts logging.
+fn options_of_run(command: Command, words: Vec<OsString>) -> Cli {
+    let cli = Cli::from_arg_matches(&command.get_matches_from(words)).unwrap_or_else(|error| error.exit());
     logging::start();
-    app::main(Cli { shows_peers: true, ..cli })
+    cli
 }
 
 fn of<A: Args>() -> Command {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_actors::RunError;
 use flotilla_actors::history::DatabaseError;
-use flotilla_suites::{EngineError, OpenError, ProductsError};
+use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
 
 use crate::options::ConfigError;
 use crate::record::RecordError;
@@ -16,6 +16,7 @@ use crate::runner::owners::ForeignTree;
 use crate::runner::run;
 use crate::runner::special::SpecialError;
 use crate::runner::subcommand;
+use crate::runner::test_list::TestListError;
 
 /// An error that ends the command before any test runs.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +67,18 @@ pub enum AppError {
     Shard { run: String, count: String, from: &'static str },
     #[error("{0}")]
     Unmatched(String),
+    #[error("{message}")]
+    UnknownTests {
+        message: String,
+        /// The ones of TESTS that match no test.
+        names: Vec<String>,
+    },
+    #[error(transparent)]
+    TestList(#[from] TestListError),
+    #[error("verify does not take {0}: the tree's own runner has no such thing")]
+    NotVerifiable(&'static str),
+    #[error(transparent)]
+    OwnRunner(#[from] OwnRunnerError),
     #[error("{0}")]
     NoData(String),
     #[error("{0}")]
@@ -131,6 +144,22 @@ impl AppError {
         }
     }
 
+    /// Returns the suites or tests that the error is about, if it is that they do not exist.
+    pub fn unknown_names(&self) -> &[String] {
+        let open = match self {
+            Self::UnknownTests { names, .. } => return names,
+            Self::Open(error) => error,
+            Self::Product { source, .. } => source,
+            _ => return &[],
+        };
+        match open {
+            OpenError::UnknownSuite { name, .. }
+            | OpenError::UnsupportedSuite { name, .. }
+            | OpenError::NoMatch { pattern: name, .. } => std::slice::from_ref(name),
+            _ => &[],
+        }
+    }
+
     /// Whether reports of an earlier run may still be there, although there was more than a wrong command line: the tests
     /// could not be listed, or not run.
     pub fn leaves_old_reports(&self) -> bool {
@@ -150,6 +179,7 @@ impl AppError {
             | Self::Foreign(_)
             | Self::Config(ConfigError::OtherOwner { .. })
             | Self::NoData(_)
+            | Self::OwnRunner(_)
             | Self::Node(NodeError::TempDir { .. })
             | Self::Unreadable(_)
             | Self::Engine(_)

@@ -143,6 +143,7 @@ fn show(HistoryCommand { what, json, n, mut run }: HistoryCommand) -> Result<(),
     if run.choosing.narrows() {
         return Err(HistoryError::Narrowed);
     }
+    run.add_listed_tests().map_err(AppError::from)?;
     let chooses = chooses(&run);
     let root = opening::root(run.root.as_deref(), run.settings.test_root.is_some())?;
     let settings = app::settings(&mut run, &root)?;

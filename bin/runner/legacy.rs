@@ -70,6 +70,10 @@ options! {
         [harmless] #[arg(long, hide = true)]
         allocation_offset: Option<u32>,
         [harmless] #[arg(long, hide = true)]
+        scavenge_chaos: Option<u32>,
+        [harmless] #[arg(long, hide = true)]
+        stress_bytecode_budget: Option<u32>,
+        [harmless] #[arg(long, hide = true)]
         stress_marking: Option<u32>,
         [harmless] #[arg(long, hide = true)]
         stress_scavenge: Option<u32>,
@@ -149,6 +153,8 @@ impl Fuzzer {
     fn is_given(&self) -> bool {
         let numbers = [
             self.allocation_offset,
+            self.scavenge_chaos,
+            self.stress_bytecode_budget,
             self.stress_marking,
             self.stress_scavenge,
             self.stress_compaction,

@@ -81,7 +81,7 @@ impl<'a> NodeDetails<'a> {
 #[derive(Default, Serialize)]
 struct Judged<'a> {
     kind: &'static str,
-    /// Templates: whether the test must fail.
+    /// Templates and filecheck: whether the test must fail.
     fails: Option<bool>,
     /// test262: the error it must end with.
     exception: Option<&'a str>,
@@ -98,7 +98,7 @@ impl<'a> Judged<'a> {
             Judge::ExitCode | Judge::ExitCodes(_) => plain("exit code"),
             Judge::Template { fails, .. } => Self { fails: Some(*fails), ..plain("template") },
             Judge::Lines { .. } => plain("lines"),
-            Judge::FileCheck => plain("filecheck"),
+            Judge::FileCheck { fails, .. } => Self { fails: *fails, ..plain("filecheck") },
             Judge::Exception { expected, negative, must_complete } => Self {
                 exception: expected.as_deref(),
                 negative: Some(*negative),

@@ -26,6 +26,9 @@ use crate::runner::node;
 use crate::runner::owners;
 use crate::runner::settings::{self, Settings};
 
+/// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
+
 /// The tree's root: as given, else found above the current directory. If the suites' directory is given
 /// (`named_suites`), the current directory does not have to look like a tree. A root that was not given must
 /// belong to the user or root.
@@ -65,6 +68,7 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Opt
     Ok(Options {
         node: NodeOptions { skip_tests: cli.node.skip_tests(), by_module, ..options.node.clone() },
         listings: listings(cli, settings, root),
+        untrusted: cli.untrusted_tree,
         lists: cli.lists(),
         features: cli.test262.features.clone(),
         warm: cli.test262.warming().filter(|_| needs_cold_verdicts(cli, settings).is_none()),
@@ -92,12 +96,13 @@ fn listings(cli: &Cli, settings: &Settings, root: &Path) -> Listings {
     let commands = ListCommands {
         processes: ListProcesses::new(launcher, reaper),
         // They would run outside the sandbox.
-        announced: settings.sandbox || cli.lists() && cli.verbose,
+        announced: settings.sandbox || cli.verbose,
         refused: (settings.sandbox || cli.lists()) && cli.untrusted_tree,
     };
     let runner = Some(Arc::new(commands) as Arc<dyn ListRunner>);
     let seconds = settings.list_timeout.map(|seconds| Duration::from_secs(seconds.into()));
-    Listings { runner, timeout: seconds.unwrap_or(Listings::default().timeout), end: None }
+    let default = if cli.verifies { VERIFY_TIMEOUT } else { Listings::default().timeout };
+    Listings { runner, timeout: seconds.unwrap_or(default), end: None }
 }
 
 /// TESTS, or the values of `--exclude`, as they were typed.
@@ -158,6 +163,7 @@ pub fn options(root: &Path, settings: &Settings, tests: Vec<String>) -> Options 
         sanitizer_options: sanitizer_options(),
         lang: std::env::var("LANG").ok(),
         listings: Listings::default(),
+        untrusted: false,
         shell: match settings.shell.as_deref() {
             None => Shell::FromTree,
             Some(BUILTIN) => Shell::Builtin,

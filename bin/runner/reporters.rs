@@ -42,7 +42,7 @@ fn console_of_style(settings: &Settings) -> Console {
 pub fn of_header(settings: &Settings, shown: bool) -> Vec<Box<dyn Reporter>> {
     // TAP begins with its version.
     if shown && settings.progress != Some(Progress::Tap) {
-        vec![Box::new(Header::new(console(settings)))]
+        vec![Box::new(Header::new(console(settings), settings.quiet))]
     } else {
         Vec::new()
     }
@@ -174,6 +174,7 @@ pub fn of_console(
     let style: Box<dyn Reporter> = match settings.progress.unwrap_or(default) {
         _ if shows_bar(settings, special, verbose) => Box::new(Bar::new(out, context())),
         Progress::Bar | Progress::Plain | Progress::Deopts => Box::new(Plain::new(out, context())),
+        Progress::None => Box::new(Plain::new(out, context()).without_progress()),
         Progress::Mono | Progress::Color => Box::new(Compact::new(out, context())),
         Progress::Tap => Box::new(Tap::new(out)),
         Progress::Dots | Progress::Actions => Box::new(Dots::new(out, context())),

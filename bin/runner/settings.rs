@@ -241,6 +241,14 @@ options! {
         [harmless] #[arg(short, long, value_name = "STYLE", help_heading = "Output")]
         pub progress: Option<Progress>,
 
+        /// Print no header and, unless --progress is given, no progress: only failures and the summary.
+        [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = "Output")]
+        pub quiet: bool,
+
+        /// Do not turn --quiet on where V8's own runner does: for coding agents, in V8 15.6 and later.
+        [harmless, clears "quiet"] #[arg(long, help_heading = "Output")]
+        pub no_quiet: bool,
+
         /// Which tests' output to show. Without this option, a terminal gets only the first 30 failures in full
         /// [default: failed].
         [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = "Output")]
@@ -519,6 +527,8 @@ pub enum Progress {
     Actions,
     /// Plain, with --check-deopts.
     Deopts,
+    /// Only failures.
+    None,
 }
 
 impl Settings {

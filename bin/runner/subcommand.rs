@@ -9,8 +9,8 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_suites::{find_root, has_suite};
 
 /// All subcommands.
-pub const NAMES: [&str; 10] =
-    ["why", "runs", "history", "diff", "peers", "worker", "shell", "completions", "man", "help"];
+pub const NAMES: [&str; 11] =
+    ["why", "runs", "history", "diff", "peers", "verify", "worker", "shell", "completions", "man", "help"];
 /// The first word that makes the next one a subcommand, whatever suites there are.
 const OPTION: &str = "--subcommand";
 

@@ -23,7 +23,7 @@ fuzz_target!(|input: (&[u8], &[u8])| {
 warmth: None,
     };
     for test in [test, &[b"CHECK: ", test].concat(), &[b"CHECK: {{", test, b"}}"].concat()] {
-        let judgement = judge(&Judge::FileCheck, &output, Some(test));
+        let judgement = judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(test));
         assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
     }
     // A line may contain anything except CHECK and the characters that only Python treats as whitespace.
@@ -34,6 +34,6 @@ warmth: None,
         .map(|line| format!("CHECK{{LITERAL}}: {line}\n"))
         .collect();
     if !test.is_empty() {
-        assert_eq!(judge(&Judge::FileCheck, &output, Some(test.as_bytes())).why, None);
+        assert_eq!(judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(test.as_bytes())).why, None);
     }
 });

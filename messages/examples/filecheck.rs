@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         cached: false,
         warmth: None,
     };
-    let judgement = judge(&Judge::FileCheck, &output, Some(&test));
+    let judgement = judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(&test));
     if let Some(why) = &judgement.why {
         println!("{why}");
     }

@@ -96,6 +96,9 @@ pub struct TestCase {
     pub program: Program,
     /// Its arguments.
     pub args: Vec<Arg>,
+    /// Whether an [`Arg::Path`] among them is passed relative to the root, in which tests run (V8 15.6).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relative_paths: bool,
     /// How to generate the file that the test runs, if it is not a file of the tree; [`Arg::Compiled`] stands for
     /// that file and [`Arg::Harness`] for the one read before it.
     pub recipe: Option<Box<Recipe>>,
@@ -183,6 +186,7 @@ impl TestCase {
         argv.extend(args.iter().map(|arg| match (arg, compiled) {
             (Arg::Compiled, Some(path)) => path.into(),
             (Arg::Harness, Some(path)) => harness_path(path).into(),
+            (Arg::Path(path), _) if self.relative_paths => path.into(),
             _ => arg.resolve(root),
         }));
         argv

@@ -42,6 +42,7 @@ impl TestCase {
             warm: None,
             process: None,
             setup: None,
+            relative_paths: false,
             variant_flags: Vec::new(),
             random_seed: None,
         }

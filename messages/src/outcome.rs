@@ -165,6 +165,15 @@ impl Captured {
         self.bytes.split_at(self.bytes.len().saturating_sub(self.tail))
     }
 
+    /// The stream that this one and `next` would be together. Of two that were cut, only the first cut is seen.
+    pub(crate) fn followed_by(&self, next: &Self) -> Self {
+        let total = self.total.saturating_add(next.total);
+        if self.cut() > 0 {
+            return Self { bytes: self.parts().0.to_vec(), total, tail: 0 };
+        }
+        Self { bytes: [&*self.bytes, &*next.bytes].concat(), total, tail: next.tail }
+    }
+
     /// Keeps at most `cap` bytes, the first and the last half of that, and frees the rest.
     pub fn cut_to(&mut self, cap: usize) {
         if self.bytes.len() <= cap {
@@ -203,7 +212,7 @@ pub struct Output {
     pub timed_out: bool,
     /// Standard output.
     pub stdout: Captured,
-    /// Standard error; never compared.
+    /// Standard error.
     pub stderr: Captured,
     /// From just before the spawn to the leader's end.
     pub duration: Duration,

@@ -44,6 +44,7 @@ pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instances::Listed;
 pub use plan::kinds::{has_suite, is_node};
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart};
+pub use plan::own_listing::{OwnListing, OwnRunnerError, OwnTest};
 pub use plan::products::{Products, ProductsError};
 pub use plan::provenance::{GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance};
 pub use plan::repeats::Repeats;

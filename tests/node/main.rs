@@ -16,3 +16,4 @@ mod reports;
 mod serial;
 #[path = "../support/mod.rs"]
 mod support;
+mod verify;

@@ -199,6 +199,7 @@ impl Cases for Commands {
             warm: None,
             process: None,
             setup: None,
+            relative_paths: false,
             variant_flags: Vec::new(),
             random_seed: None,
         })

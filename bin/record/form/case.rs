@@ -21,6 +21,8 @@ forms! {
         paths: Vec<usize>,
         /// Such paths within other words, ascending: the word's index, and the path's start and end in bytes.
         embedded_paths: Vec<(usize, usize, usize)>,
+        /// Whether the test got the `paths` among its arguments as they are, not as absolute ones.
+        relative_paths: bool,
         /// The number of words before the program (`--command-prefix`).
         prefix_words: usize,
         /// Whether the program is the built-in shell, which is two words.
@@ -74,6 +76,7 @@ impl From<TestCase> for CaseForm {
             prefix,
             program,
             args,
+            relative_paths,
             recipe,
             env,
             unset_env,
@@ -90,6 +93,7 @@ impl From<TestCase> for CaseForm {
         let mut form = Self {
             prefix_words: prefix.len(),
             argv: prefix,
+            relative_paths,
             outcomes: outcomes.into_iter().map(outcome_word).collect(),
             timeout_ns: nanos(timeout),
             serial,
@@ -176,6 +180,7 @@ impl CaseForm {
             prefix,
             program,
             args,
+            relative_paths: self.relative_paths,
             recipe,
             env: env.map(|(name, value)| (name.into(), value.into())).collect(),
             unset_env: self.unset_env,

@@ -7,7 +7,7 @@ use flotilla_messages::{BuildHeader, Forecast, Rounds, RunHeader};
 use super::values::{each, os_string, text_of};
 
 /// The version that this program writes. It reads all with the same major number.
-pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 2 };
+pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 3 };
 
 forms! {
     /// The version of the format.

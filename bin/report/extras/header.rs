@@ -8,25 +8,29 @@ use crate::report::shared::console::Console;
 /// A reporter that prints the first lines of a run.
 pub struct Header {
     console: Console,
+    quiet: bool,
 }
 
 impl Header {
-    /// Creates a reporter that writes to `console`.
-    pub fn new(console: Console) -> Self {
-        Self { console }
+    /// Creates a reporter that writes to `console`. A `quiet` one leaves out the builds, and keeps what options ask for.
+    pub fn new(console: Console, quiet: bool) -> Self {
+        Self { console, quiet }
     }
 }
 
 impl Reporter for Header {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunStarted(header) = &event.kind {
-            lines(header).iter().for_each(|line| self.console.line(line));
+            lines(header, self.quiet).iter().for_each(|line| self.console.line(line));
         }
     }
 }
 
-fn lines(header: &RunHeader) -> Vec<String> {
-    let mut lines: Vec<String> = header.builds.iter().flat_map(build).collect();
+fn lines(header: &RunHeader, quiet: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !quiet {
+        lines.extend(header.builds.iter().flat_map(build));
+    }
     lines.extend(header.rounds.map(rounds));
     lines.extend(header.shuffle.map(random_order));
     lines.extend(overview(header));

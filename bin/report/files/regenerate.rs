@@ -317,6 +317,8 @@ mod tests {
             exit_code_counts: true,
             skip_linker_warnings: true,
             skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
             blank_passes: false,
         })
     }

@@ -22,12 +22,27 @@ pub struct Plain {
     sent: Option<Duration>,
     /// When the last line of counts was written, since the run's start.
     last: Duration,
+    /// Whether counts, transfers and slow tests are shown.
+    shows_progress: bool,
 }
 
 impl Plain {
     /// Creates a reporter that writes to `console`.
     pub fn new(console: Console, context: Context) -> Self {
-        Self { console, context, sending: Sending::default(), sent: None, last: Duration::ZERO }
+        Self {
+            console,
+            context,
+            sending: Sending::default(),
+            sent: None,
+            last: Duration::ZERO,
+            shows_progress: true,
+        }
+    }
+
+    /// Makes this the style `none`, which prints nothing while tests pass.
+    #[must_use]
+    pub fn without_progress(self) -> Self {
+        Self { shows_progress: false, ..self }
     }
 }
 
@@ -46,6 +61,7 @@ impl Reporter for Plain {
                 self.console.write(&block);
             }
             EventKind::Stopping(reason) => self.console.line(early_end::announcement(*reason)),
+            EventKind::Slow(_) | EventKind::Sending { .. } if !self.shows_progress => {}
             EventKind::Slow(test) => self.console.line(&live::slow(test, event.elapsed)),
             EventKind::Asked(asked) => self.console.line(&live::answer(asked, event)),
             EventKind::Notice(text) => self.console.line(text),
@@ -69,11 +85,11 @@ impl Reporter for Plain {
     }
 
     fn wants_ticks(&self) -> bool {
-        true
+        self.shows_progress
     }
 
     fn tick(&mut self, status: &RunStatus) {
-        if status.elapsed.saturating_sub(self.last) >= EVERY {
+        if self.shows_progress && status.elapsed.saturating_sub(self.last) >= EVERY {
             self.last = status.elapsed;
             self.console.line(&live::counts(&status.stats));
         }

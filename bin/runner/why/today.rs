@@ -26,8 +26,9 @@ use crate::runner::{app, left_out, opening, rerun};
 const OTHER_HEADINGS: [&str; 6] =
     ["Repeats and reruns", "Listing", "Reports", "Special runs", "Output", "Other machines"];
 /// Further such options, and those that would hide the test, by their ids.
-const OTHER_OPTIONS: [&str; 16] = [
+const OTHER_OPTIONS: [&str; 17] = [
     "root",
+    "test_list",
     "exclude",
     "filter",
     "shard_count",

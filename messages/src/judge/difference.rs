@@ -55,7 +55,9 @@ pub fn difference(judge: &Judge, output: &Output, expected: Option<&[u8]>, file:
         }
         Judge::Lines { .. } => {
             let rules = lines::Rules::of(judge)?;
-            (lines::expected_lines(expected, rules).collect(), lines::actual_lines(beginning, rules)?)
+            let wanted: Vec<&[u8]> = lines::expected_lines(expected, rules).collect();
+            let actual = lines::actual_lines(beginning, &wanted, rules)?;
+            (wanted, actual)
         }
         Judge::Checks(checks) => {
             let by_line = checks.compare?.by_line;
@@ -269,6 +271,8 @@ mod tests {
             exit_code_counts: true,
             skip_linker_warnings: true,
             skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
             blank_passes: false,
         };
         let found = diff(&judge, "** noise\n a \nx\n", "# comment\na\nb\n").unwrap();

@@ -27,7 +27,7 @@ pub enum Judge {
         /// What templates can contain, and which output lines are ignored.
         rules: TemplateRules,
     },
-    /// webkit and inspector: stdout must equal the expected lines; only the first block between `==` lines counts.
+    /// webkit and inspector: stdout must equal the expected lines. If it has `==` lines, only blocks between them count.
     Lines {
         /// Whether expected lines starting with `#` are comments (webkit).
         comments: bool,
@@ -39,10 +39,19 @@ pub enum Judge {
         skip_hashes: bool,
         /// Whether blank output passes if the exit code is 0 (webkit, V8 10.4).
         blank_passes: bool,
+        /// Whether the warnings about all unknown flags are ignored, not only about `--enable-slow-asserts` (V8 15.6).
+        skip_unknown_flags: bool,
+        /// Whether every block between two `==` lines is compared, not only the first (V8 15.6).
+        every_block: bool,
     },
     /// stdout must satisfy the CHECK lines of the expected file, as read by LLVM's FileCheck (V8 13.7
-    /// `outproc/filecheck.py`); the exit code does not count.
-    FileCheck,
+    /// `outproc/filecheck.py`).
+    FileCheck {
+        /// Whether the exit code must be other than 0 (V8 15.6); `None` if the exit code does not count.
+        fails: Option<bool>,
+        /// Whether stderr is checked too, after stdout (V8 15.6).
+        with_stderr: bool,
+    },
     /// test262: a non-zero exit code or `FAILED!` on stdout fails.
     Exception {
         /// The type of the error the test must end with, from the frontmatter's `negative.type`.

@@ -103,6 +103,8 @@ fn v8s() -> impl Strategy<Value = Judge> {
                 exit_code_counts: other,
                 skip_linker_warnings: true,
                 skip_hashes: one,
+                skip_unknown_flags: one,
+                every_block: one,
                 blank_passes: negative,
             },
             2 => Judge::Exception { expected, negative, must_complete: one },

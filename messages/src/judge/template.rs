@@ -17,6 +17,8 @@ pub struct TemplateRules {
     pub skip_linker_warnings: bool,
     /// Further output lines that are ignored, compared as a whole.
     pub ignored_lines: Vec<String>,
+    /// Further output lines that are ignored, by their beginning (V8 15.6).
+    pub ignored_prefixes: Vec<String>,
     /// Whether `{ADDRESS}` matches an address (V8 11.6).
     pub addresses: bool,
     /// Whether `{NUMBER}` may be negative (V8 13.5).
@@ -120,6 +122,7 @@ pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
         || ["==", "**", "ANDROID"].iter().any(|prefix| line.starts_with(prefix.as_bytes()))
         || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
         || rules.ignored_lines.iter().any(|ignored| ignored.as_bytes() == line)
+        || rules.ignored_prefixes.iter().any(|prefix| line.starts_with(prefix.as_bytes()))
 }
 
 #[cfg(test)]

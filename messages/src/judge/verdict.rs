@@ -155,7 +155,16 @@ fn failure<'t>(
             None => stdout_lines(),
             why => Ok(why),
         },
-        Judge::FileCheck => Ok(filecheck::failure(&output.stdout, expected)),
+        Judge::FileCheck { fails, with_stderr } => {
+            if let Some(why) = fails.and_then(|fails| template::wrong_exit(exit, fails)) {
+                return Ok(Some(why));
+            }
+            if *with_stderr {
+                Ok(filecheck::failure(&output.stdout.followed_by(&output.stderr), expected))
+            } else {
+                Ok(filecheck::failure(&output.stdout, expected))
+            }
+        }
         Judge::Exception { expected, must_complete, .. } => {
             exception::failure(exit, stdout, expected.as_deref(), *must_complete)
         }
@@ -224,10 +233,21 @@ pub(super) mod tests {
 
     #[test]
     fn filecheck_does_not_look_at_the_exit_code() {
-        let outcome = |exit| judge(&Judge::FileCheck, &printed("a\n", exit), Some(b"// CHECK: a\n")).outcome;
+        let outcome = |exit| {
+            judge(
+                &Judge::FileCheck { fails: None, with_stderr: false },
+                &printed("a\n", exit),
+                Some(b"// CHECK: a\n"),
+            )
+            .outcome
+        };
         assert_eq!(outcome(Exit::Code(1)), Outcome::Pass);
         assert_eq!(outcome(Exit::Signal(11)), Outcome::Crash);
-        let other = judge(&Judge::FileCheck, &printed("b\n", Exit::Code(0)), Some(b"// CHECK: a\n"));
+        let other = judge(
+            &Judge::FileCheck { fails: None, with_stderr: false },
+            &printed("b\n", Exit::Code(0)),
+            Some(b"// CHECK: a\n"),
+        );
         assert_eq!(other.outcome, Outcome::Fail);
         assert!(other.why.is_some_and(|why| why.starts_with("CHECK in line 1 of the test found no")));
     }
@@ -265,6 +285,8 @@ pub(super) mod tests {
             exit_code_counts,
             skip_linker_warnings: true,
             skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
             blank_passes: false,
         };
         assert_eq!(judge(&lines(true), &output, Some(b"a\n")).outcome, Outcome::Fail);
@@ -278,6 +300,8 @@ pub(super) mod tests {
             exit_code_counts: true,
             skip_linker_warnings: true,
             skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
             blank_passes,
         };
         let of = |blank_passes, stdout, code| {

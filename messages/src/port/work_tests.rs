@@ -37,6 +37,7 @@ fn messages() -> Vec<WorkMessage> {
         warm: None,
         process: None,
         setup: None,
+        relative_paths: false,
         variant_flags: vec!["--stress".into()],
         random_seed: Some(-7),
     };

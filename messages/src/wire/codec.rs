@@ -247,6 +247,7 @@ mod tests {
             marked_flaky: None,
             warm: None,
             process: None,
+            relative_paths: false,
             variant_flags: vec!["--stress-opt".into()],
             random_seed: Some(-7),
         }

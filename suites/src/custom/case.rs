@@ -231,6 +231,7 @@ impl PreparedTest for CustomPrepared {
             process: None,
             setup: suite.setup.clone().map(Box::new),
             random_seed: config.command.has(Hole::Seed).then_some(context.seed),
+            relative_paths: false,
             variant_flags: context.variant_flags,
             name: context.name,
             id: context.id,

@@ -105,8 +105,6 @@ impl ListedBy {
         listings: &Listings,
         read: impl FnOnce(&[u8]) -> Result<Vec<String>, ListError>,
     ) -> Result<Vec<String>, ListError> {
-        let runner =
-            listings.runner.as_ref().ok_or_else(|| ListError::Start("there is no runner for it".into()))?;
         let begun = Instant::now();
         let (timeout, limit) = listings.limit(begun);
         let mut command = ListCommand {
@@ -119,7 +117,7 @@ impl ListedBy {
         let mut attempt = 0;
         let output = loop {
             attempt += 1;
-            let output = runner.run(&command).map_err(ListError::Start)?;
+            let output = listings.run(&command)?;
             if output.too_long {
                 return Err(ListError::TooLong { mebibytes: MAX_OUTPUT >> 20, printed: printed(&output) });
             }

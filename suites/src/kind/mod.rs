@@ -9,6 +9,7 @@
 //! | `needs` | what another machine needs to run a suite |
 //! | `labels` | a test's area, features and places in the specification |
 //! | `missing` | programs that are not built |
+//! | `runner_query` | how the tree's own runner is asked what it would run |
 //!
 //! Each kind is a folder (`v8::suites`, `test262`, `custom`). `plan::kinds` lists them, and nothing else in `plan`
 //! names one (`tests/architecture` checks it). To add a kind, add a folder with a [`Loader`] and a [`SuiteKind`], and a
@@ -19,6 +20,7 @@ pub mod labels;
 pub mod missing;
 pub mod needs;
 pub mod opening;
+pub mod runner_query;
 pub mod suite_kind;
 pub mod variants;
 
@@ -27,6 +29,7 @@ pub use labels::Labels;
 pub use missing::Missing;
 pub use needs::{Bound, EMPTY, Engine, Needs};
 pub use opening::{Candidate, Loader, Opened, Opening};
+pub use runner_query::RunnerQuery;
 pub use suite_kind::{
     OwnFlags, PreparedTest, SkippedByHost, Source, Strictness, SuiteKind, TestKey, TestRef,
 };

@@ -64,8 +64,8 @@ pub enum OpenError {
     NothingFailed,
     /// No variant or alias has this name.
     #[error(
-        "unknown variant '{name}'{}\n    variants: {}\n    aliases: {}",
-        hint(.nearest.as_deref()), .variants.join(" "), .aliases.join(" ")
+        "unknown variant '{name}'{}\n    variants: {}\n    aliases: {}{}",
+        hint(.nearest.as_deref()), .variants.join(" "), .aliases.join(" "), lines(.doubts)
     )]
     UnknownVariant {
         /// The name as typed.
@@ -76,6 +76,8 @@ pub enum OpenError {
         variants: Vec<String>,
         /// The aliases of the tree.
         aliases: Vec<String>,
+        /// Why the tree may have further ones.
+        doubts: Box<[String]>,
     },
     /// An option's value is invalid, or invalid in this tree.
     #[error("invalid value '{value}' for {option}: {reason}")]
@@ -148,6 +150,9 @@ pub enum OpenError {
         /// The expected shape.
         expected: &'static str,
     },
+    /// The tables of a tree after V8 13.8 do not say which variants or suites are to run.
+    #[error("cannot tell which tests to run from the tree's tables{}", lines(.0))]
+    NoTables(Vec<String>),
     /// The build's configuration is invalid.
     #[error("the build configuration {}: {reason}", .file.display())]
     BuildConfig {
@@ -260,6 +265,7 @@ impl OpenError {
             | Self::Suite { .. }
             | Self::Syntax(_)
             | Self::Table { .. }
+            | Self::NoTables(_)
             | Self::BuildConfig { .. }
             | Self::NothingBuilt { .. }
             | Self::NoBuild { .. }
@@ -345,6 +351,12 @@ pub enum ListError {
     /// The program named no test.
     #[error("it lists no tests{0}")]
     Nothing(String),
+    /// A script ended without its answer.
+    #[error("it ended without an answer")]
+    Silent,
+    /// A script's answer is not as expected.
+    #[error("its answer cannot be read: {0}")]
+    Json(#[source] serde_json::Error),
     /// The number of tests that the program named differs from the number that it reports.
     #[error("it lists {named} tests, but reports a total of {stated}")]
     Miscounted {

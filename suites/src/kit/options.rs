@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::ListRunner;
+use flotilla_messages::{ListCommand, ListOutput, ListRunner};
 
+use crate::kit::error::ListError;
 use crate::kit::facts::FilterFacts;
 use crate::kit::node_options::NodeOptions;
 use crate::kit::shard::Shard;
@@ -93,6 +94,8 @@ pub struct Options {
     pub lang: Option<String>,
     /// How commands that list tests are run.
     pub listings: Listings,
+    /// Whether Python must not evaluate the tree's tables (`--untrusted-tree`).
+    pub untrusted: bool,
     /// The engine that runs the tests.
     pub shell: Shell,
     /// The directory of the shells (`--shell-dir`), relative to the root, which replaces the build's.
@@ -149,6 +152,7 @@ impl Default for Options {
             sanitizer_options: BTreeMap::new(),
             lang: None,
             listings: Listings::default(),
+            untrusted: false,
             shell: Shell::default(),
             shell_dir: None,
             host: None,
@@ -174,6 +178,12 @@ pub struct Listings {
 }
 
 impl Listings {
+    /// Runs a command.
+    pub(crate) fn run(&self, command: &ListCommand) -> Result<ListOutput, ListError> {
+        let runner = self.runner.as_ref().ok_or_else(|| ListError::Start("no command may run".into()))?;
+        runner.run(command).map_err(ListError::Start)
+    }
+
     /// Returns the time that a command has which begins now, and the limit in words, with the option that sets it.
     pub fn limit(&self, now: Instant) -> (Duration, String) {
         let left = self.end.map(|end| end.saturating_duration_since(now));

@@ -243,6 +243,7 @@ impl PreparedTest for NodePrepared {
             marked_flaky: flaky.map(|_| MarkedFlaky { excused }),
             process: Some(Box::new(self.process())),
             setup: None,
+            relative_paths: false,
             variant_flags: context.variant_flags,
             random_seed: None,
             name: context.name,

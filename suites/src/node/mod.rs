@@ -1,6 +1,6 @@
 //! The tests of a Node.js checkout, by the rules of its `tools/test.py` (Node 18 to 25), on Node or another runtime.
 //!
-//! No Python is executed. Where versions differ, the text of the tree's own scripts decides.
+//! No Python is executed for a run. Where versions differ, the text of the tree's own scripts decides.
 //!
 //! | file | holds |
 //! |---|---|
@@ -21,6 +21,7 @@
 //! | `case` | test cases |
 //! | `select` | subsystems and regular expressions on the command line |
 //! | `loader` | opens suites |
+//! | `own_listing` | asks `tools/test.py` what it would run |
 
 mod case;
 mod checkout;
@@ -29,6 +30,7 @@ mod expression;
 mod loader;
 mod modules;
 mod outcomes;
+pub mod own_listing;
 mod path_pattern;
 mod probe;
 mod runtime;

@@ -89,7 +89,7 @@ pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
         Some(Version::new(numbers.next()?.ok()?, numbers.next()?.ok()?))
     };
     let version = version(root).and_then(numbers);
-    let detected = Detected { dialect: &DIALECT, version, newer: false, assumed: false };
+    let detected = Detected { dialect: DIALECT, version, newer: false, assumed: false };
     let dirs = build_dirs(options);
     let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
     let built = dirs.iter().find(|(dir, _)| dir.join(NODE).exists());
@@ -102,7 +102,7 @@ pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
     let mut build = Build::read(&chosen, &DIALECT, false)?;
     // A build keeps the history and the records of all runs in the tree, also of those on another runtime.
     build.dir = if is_own { found } else { built }.map(|(dir, _)| dir.clone());
-    let mut tables = Tables::read(root, &detected, options.framework)?;
+    let mut tables = Tables::read(root, &DIALECT, options.framework)?;
     let ignored = OwnRunner::read(root)?.ignored_suites;
     let test_root = root.join(options.test_root.as_deref().unwrap_or(Path::new("test")));
     let default = suites(&test_root).into_iter().filter(|suite| !ignored.contains(suite)).collect();

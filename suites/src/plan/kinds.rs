@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::custom::{self, CustomLoader};
-use crate::kind::Loader;
+use crate::kind::{Loader, RunnerQuery};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::node::{self, NodeLoader};
@@ -90,6 +90,11 @@ pub fn is_node(root: &Path) -> bool {
 /// A problem with the build's configuration or the tree's tables.
 pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
     if is_node(&options.root) { node::ground(options) } else { TreeFacts::read(options) }
+}
+
+/// Returns the question to the runner of a Node.js checkout; `None` in other trees.
+pub fn node_query(run: &RunFacts) -> Option<RunnerQuery> {
+    (run.dialect.layout == Layout::Node).then(|| node::own_listing::query(run))
 }
 
 /// Creates the loader of custom suites. They do not use V8's rules.

@@ -173,6 +173,9 @@ impl Tree {
                 rule.line
             )
         });
+        if expectation.doubt.is_none() {
+            expectation.doubt.clone_from(&suite.doubt);
+        }
         expectation
     }
 

@@ -16,6 +16,7 @@
 //! | programs that do not exist | `engines` |
 //! | describes a tree for the user | `description` |
 //! | explains one test | `provenance` |
+//! | asks the tree's own runner what it would run | `own_listing` |
 //! | the inputs that another machine needs | `inputs` |
 //!
 //! This wing starts no threads. The lister and all threads that run tests share an opened tree.
@@ -33,6 +34,7 @@ pub mod listed_tests;
 mod make;
 mod narrow;
 mod open;
+pub mod own_listing;
 mod paths;
 pub mod products;
 pub mod provenance;

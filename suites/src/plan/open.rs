@@ -44,7 +44,9 @@ impl Tree {
         let variables = variables(&run.options, &run.build, &run.tables, &run.detected, &run.extra_flags)?;
         let (test_root, kinds) = (run.test_root(), kinds(&run));
         let mut notes = Notes::of_run(&run, &kinds);
-        notes.not_understood.extend(missing_keys(&run.build, &run.tables, &variables, &run.detected)?);
+        let missing_keys = missing_keys(&run.build, &run.tables, &variables, &run.detected)?;
+        let doubt = doubt_from(&[run.tables.problems.doubts.as_slice(), &missing_keys].concat());
+        notes.not_understood.extend(missing_keys);
 
         let among = SelectionContext { run: &run, test_root: &test_root, kinds: &kinds };
         let Selected { selectors, suites: mut chosen, directories, known, exclusions, unsupported } =
@@ -61,6 +63,7 @@ impl Tree {
             variants: with_those_of_suites(&variants, &chosen, &run),
             selectors: &selectors,
             directories: &directories,
+            doubt,
         }
         .open(chosen, &mut notes)?;
 
@@ -102,6 +105,8 @@ impl Description {
     /// Any problem with the build's configuration or the tree's tables.
     pub fn of(mut options: Options) -> Result<Self, OpenError> {
         options.root = normalize(&options.root);
+        // A description does not depend on the tables, so Python need not evaluate them.
+        options.listings.runner = None;
         let ground = ground(&options)?;
         Ok(Self::of_ground(&options, &ground))
     }
@@ -127,7 +132,8 @@ impl Notes {
             let names = unheeded.join(", ");
             warnings.push(format!("ignored, because the build has a v8_build_config.json: {names}"));
         }
-        Self { warnings, not_understood: run.tables.not_understood.clone() }
+        warnings.extend(run.tables.problems.noise.clone());
+        Self { warnings, not_understood: run.tables.problems.doubts.clone() }
     }
 
     /// Adds messages about suites that groups name but that no kind recognizes.
@@ -156,6 +162,8 @@ struct Openings<'a> {
     variants: Vec<Variant>,
     selectors: &'a [Selector],
     directories: &'a BTreeSet<String>,
+    /// Why the results of all suites are doubtful, if they are.
+    doubt: Option<String>,
 }
 
 /// Results of opening suites.
@@ -197,6 +205,7 @@ impl Openings<'_> {
             };
             let Opened { suite, refused: why, status, more, missing: lacking, warnings, not_understood } =
                 open(&opening)?;
+            let doubt = doubt_from(&not_understood).or_else(|| self.doubt.clone());
             notes.warnings.extend(warnings);
             notes.not_understood.extend(not_understood);
             missing.extend(lacking);
@@ -207,7 +216,7 @@ impl Openings<'_> {
             // The suite's own status file, then the files of its directory, then those of the run.
             let files = more.into_iter().map(Arc::new).chain(given.iter().map(Arc::clone));
             let layers = files.map(|file| Layer::new(&file, &name)).collect();
-            suites.push(Suite { status: Expectations::new(status, layers), filter, kind, name });
+            suites.push(Suite { status: Expectations::new(status, layers), filter, kind, name, doubt });
         }
         if suites.is_empty() && !refused.is_empty() {
             return Err(OpenError::Refused(refused));
@@ -222,6 +231,11 @@ impl Openings<'_> {
         }
         Ok(Found { suites, refused, missing, given, variants: self.variants })
     }
+}
+
+/// Returns the first of some problems as one sentence, for each test that they make doubtful.
+fn doubt_from(problems: &[String]) -> Option<String> {
+    problems.first()?.lines().next().map(|line| format!("{line}."))
 }
 
 /// Returns the selected variants, in the order they run.

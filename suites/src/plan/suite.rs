@@ -15,6 +15,8 @@ pub struct Suite {
     pub filter: NameFilter,
     /// The suite as its kind implements it.
     pub kind: Box<dyn SuiteKind>,
+    /// Why the results of all its tests are doubtful: a table of the suite or of the tree was not understood.
+    pub doubt: Option<String>,
 }
 
 impl Suite {

@@ -84,6 +84,11 @@ impl Tree {
         self.suites.iter().all(|suite| suite.kind.keeps_lang())
     }
 
+    /// Returns the environment variables at which the tree's own runner turns quiet by itself.
+    pub fn quiet_variables(&self) -> &[String] {
+        &self.run.tables.quiet_variables
+    }
+
     /// True if the tree's tests get a seed.
     pub(crate) fn passes_seed(&self) -> bool {
         self.run.dialect.passes_seed

@@ -275,6 +275,7 @@ impl PreparedTest for Test262Prepared {
             marked_flaky: None,
             process: None,
             setup: None,
+            relative_paths: false,
             variant_flags: context.variant_flags,
             random_seed: Some(context.seed),
             name: context.name,

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use crate::kind::TestFlags;
 use crate::v8::dialect::Contradictions;
-use crate::v8::tables::{Lists, Tables};
+use crate::v8::tables::{Lists, Tables, VARIANTS_FILE};
 
 /// Flags of a table that contradict a variant, a build or an extra flag.
 #[derive(Clone, Debug)]
@@ -75,8 +75,6 @@ pub struct Conflicts {
     variant: Option<Vec<String>>,
     /// In V8's order: entries about the variant, the build, the extra flags.
     entries: Vec<RuleEntry>,
-    /// The file with the tables, as messages name it.
-    file: &'static str,
 }
 
 impl Conflicts {
@@ -114,7 +112,7 @@ impl Conflicts {
         );
         let own = variant.and_then(|variant| tables.variants.iter().find(|known| known.name == variant));
         let variant = own.map(|variant| variant.flags.clone());
-        Self { rules, variant, entries, file: tables.variants_file }
+        Self { rules, variant, entries }
     }
 
     /// Returns why a test with these flags is expected to fail, if it is. The last of several reasons counts, as in V8.
@@ -137,7 +135,7 @@ impl Conflicts {
             entry.flags.iter().rfind(contradicts).map(|flag| (entry.rule.as_str(), flag.text.clone()))
         });
         let (rule, flag) = of_tables.or_else(|| Some(("Flag negations", self.negation(all, extra)?)))?;
-        Some(format!("Rule {rule} in {} expected a flag contradiction error with {flag}.", self.file))
+        Some(format!("Rule {rule} in {VARIANTS_FILE} expected a flag contradiction error with {flag}."))
     }
 
     /// Returns the flags that count, in normal spelling. From V8 9.3 on, words that are not flags are dropped.
@@ -146,7 +144,7 @@ impl Conflicts {
         let mut heeded: Vec<Cow<'_, str>> =
             flags.iter().filter(is_flag).map(|flag| normalize(flag)).collect();
         if self.rules.whole_command {
-            leave_out_ignored(&mut heeded);
+            leave_out_ignored(&mut heeded, self.rules);
         }
         heeded
     }
@@ -161,20 +159,36 @@ impl Conflicts {
             all.extend(extra);
             all.extend(self.heeded(self.variant.as_ref()?));
         }
+        if self.rules.values_lack_negation {
+            all.retain(|flag| !flag.contains('='));
+        }
         let opposite = |flag: &Cow<'_, str>| all.iter().find(|other| are_opposite(flag, other));
-        all.iter().rev().find_map(opposite).map(ToString::to_string)
+        let found = all.iter().rev().find_map(opposite)?;
+        Some(match found.strip_prefix("--no") {
+            // The function that V8 has for negations since then also spells them differently.
+            Some(name) if self.rules.values_lack_negation => format!("--no-{name}"),
+            _ => found.to_string(),
+        })
     }
 }
 
-/// Removes the flags that V8's shell ignores when it checks for contradictions: everything from `--fuzzing` or
-/// `--no-abort-on-contradictory-flags` on, and the flag after each `--allow-overwriting-for-next-flag`.
-fn leave_out_ignored(flags: &mut Vec<Cow<'_, str>>) {
-    for switch in ["--fuzzing", "--noabort-on-contradictory-flags"] {
-        if let Some(at) = flags.iter().position(|flag| flag == switch) {
-            flags.truncate(at);
-        }
+/// Removes the flags that V8's shell ignores when it checks for contradictions, because a flag switches the check off.
+fn leave_out_ignored(flags: &mut Vec<Cow<'_, str>>, rules: Contradictions) {
+    if rules.fuzzing_covers_all && flags.iter().any(|flag| flag == "--fuzzing") {
+        flags.clear();
     }
-    while let Some(at) = flags.iter().position(|flag| flag == "--allow-overwriting-for-next-flag") {
+    let ends_check = |flag: &Cow<'_, str>| match &**flag {
+        "--fuzzing" => true,
+        "--noabort-on-contradictory-flags" => rules.no_abort_switch,
+        "--flag-processing-mode=ignore-contradictions" => rules.processing_mode_switch,
+        _ => false,
+    };
+    if let Some(at) = flags.iter().position(ends_check) {
+        flags.truncate(at);
+    }
+    while rules.overwriting_switch
+        && let Some(at) = flags.iter().position(|flag| flag == "--allow-overwriting-for-next-flag")
+    {
         flags.drain(at..flags.len().min(at + 2));
     }
 }
@@ -185,16 +199,15 @@ mod tests {
 
     use super::*;
     use crate::kit::options::Framework;
-    use crate::v8::dialect::{Detected, NEWEST, V9_2};
+    use crate::v8::dialect::{NEWEST, V9_2};
     use crate::v8::tables::Variant;
 
     fn tables() -> Tables {
         let list = |pairs: &[(&str, &[&str])]| {
             pairs.iter().map(|(k, v)| ((*k).into(), v.iter().map(|f| (*f).into()).collect())).collect()
         };
-        let tree = Detected { dialect: &V9_2, version: None, newer: false, assumed: false };
         let mut tables =
-            Tables::read(std::path::Path::new("/nonexistent"), &tree, Framework::Standard).unwrap();
+            Tables::read(std::path::Path::new("/nonexistent"), &V9_2, Framework::Standard).unwrap();
         tables.variants = vec![
             Variant { name: "stress".into(), flags: vec!["--no-lift".into()] },
             Variant { name: "x".into(), flags: Vec::new() },

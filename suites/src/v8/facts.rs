@@ -9,9 +9,9 @@ use flotilla_messages::{Arg, Expectation, Judge, Outcome, Program};
 use super::build::{Build, config_of};
 use super::dialect::{Detected, Dialect, Layout, Predictable, Property, detect, has_harness};
 use super::flags::{base_timeout, extra_flags, mode_flags, split};
+use super::newer_tables;
 use super::sanitizers;
 pub use super::sanitizers::SYMBOLIZER;
-use super::table_cache;
 use super::tables::Tables;
 use crate::kind::Missing;
 use crate::kit::error::OpenError;
@@ -50,8 +50,12 @@ impl TreeFacts {
         if detected.dialect.layout == Layout::Bare && !has_harness(root) {
             return Err(OpenError::NoHarness(root.into()));
         }
-        let build = Build::read(options, detected.dialect, detected.newer)?;
-        let tables = table_cache::tables(options, &detected)?;
+        let build = Build::read(options, &detected.dialect, detected.newer)?;
+        let tables = if detected.newer && has_runner {
+            newer_tables::read(options, &detected.dialect)
+        } else {
+            Tables::read(root, &detected.dialect, options.framework)?
+        };
         Ok(Self { detected, build, tables, has_runner })
     }
 
@@ -80,7 +84,7 @@ pub struct RunFacts {
     /// The detected version and its rules.
     pub detected: Detected,
     /// The rules of the version.
-    pub dialect: &'static Dialect,
+    pub dialect: Dialect,
     /// The build.
     pub build: Build,
     /// The tree's tables of variants, groups and flags.
@@ -110,7 +114,7 @@ impl RunFacts {
     /// An option with an open quote.
     pub fn new(options: Options, ground: TreeFacts) -> Result<Self, OpenError> {
         let TreeFacts { detected, build, tables, has_runner } = ground;
-        let dialect = detected.dialect;
+        let dialect = &detected.dialect;
         let (extra_flags, extra_d8_flags) = extra_flags(&options, &build, &tables, dialect)?;
         let prefix = split("--command-prefix", &options.command_prefix)?;
         Ok(Self {
@@ -119,8 +123,8 @@ impl RunFacts {
             is_predictable: build.has(Property::Predictable),
             mode_flags: mode_flags(&build, &tables, dialect),
             options,
+            dialect: *dialect,
             detected,
-            dialect,
             build,
             tables,
             has_runner,
@@ -147,7 +151,7 @@ impl RunFacts {
 
     /// Returns the program that a shell's name stands for.
     pub fn program(&self, shell: &str) -> Program {
-        program(&self.options, &self.build, self.dialect, shell)
+        program(&self.options, &self.build, &self.dialect, shell)
     }
 
     /// Returns the missing program of `shell` if its file does not exist.

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `dialect` | everything that differs between versions, as data |
 //! | `tables` | the tree's tables: variants, groups, incompatible flags |
-//! | `table_cache` | keeps them for later runs |
+//! | `newer_tables` | the same in trees after V8 13.8, whose Python evaluates them |
+//! | `own_listing` | asks the tree's own runner what it would run |
 //! | `runner_source` | rules that the tree's runner states in code |
 //! | `build`, `mode` | the build, and the variables of conditions |
 //! | `conflict` | flags that contradict each other |
@@ -22,9 +23,10 @@ pub mod facts;
 mod flags;
 pub mod frontmatter;
 pub mod mode;
+mod newer_tables;
+pub mod own_listing;
 pub mod runner_source;
 mod sanitizers;
 pub mod suites;
-mod table_cache;
 mod table_file;
 pub mod tables;

@@ -19,6 +19,6 @@ mod suite_config;
 
 pub use build_keys::{Key, Keys, build_keys, false_variables, unbuilt_variables};
 pub use command_line::{FILE as ORDER_FILE, order};
-pub use factors::{FILES as FACTORS_FILES, factors};
+pub use factors::factors;
 pub use status_words::{FILE as STATUS_WORDS_FILE, StatusWords, status_words};
 pub use suite_config::SuiteConfig;

@@ -1,4 +1,4 @@
-//! The environment variables for sanitizers (`_setup_env` of V8 7 to 9, `SetupEnvironment` of V8 5).
+//! The environment variables that a build needs, mostly for sanitizers (`_setup_env` of V8 7 to 9, `SetupEnvironment` of V8 5).
 //!
 //! Paths are relative to the root, which is the working directory of tests here and on peers.
 
@@ -28,9 +28,11 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
     let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
     let mut variables: Vec<(&str, Vec<String>, &str)> = Vec::new();
     if build.has(Property::Asan) {
+        // LeakSanitizer cannot work beside the watchpoints of that API, which use ptrace.
+        let may_leak = dialect.corruption_api_leaks && build.is("memory_corruption_api");
         let more: &[&str] = if classic {
             &[]
-        } else if cfg!(target_os = "linux") {
+        } else if cfg!(target_os = "linux") && !may_leak {
             &["allow_user_segv_handler=1", "allocator_may_return_null=1", "detect_leaks=1"]
         } else {
             &["allow_user_segv_handler=1", "allocator_may_return_null=1", "detect_leaks=0"]
@@ -78,6 +80,11 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
         words.extend(options.sanitizer_options.get(name).cloned());
         // V8 sets a variable even if its value is empty.
         environment.insert(name.to_owned(), words.join(between));
+    }
+    if build.is("sandbox_hardware_support") {
+        environment.extend(
+            dialect.hardware_sandbox_env.iter().map(|(name, value)| ((*name).into(), (*value).into())),
+        );
     }
     environment
 }

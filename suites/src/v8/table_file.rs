@@ -1,10 +1,7 @@
 //! A Python file of a tree, and the shapes of its tables.
 
-use std::cell::RefCell;
 use std::io;
 use std::path::{Path, PathBuf};
-
-use serde::{Deserialize, Serialize};
 
 use crate::kit::error::OpenError;
 use crate::syntax::python::{Module, ModuleValue};
@@ -14,7 +11,7 @@ use crate::syntax::read::read;
 pub type Lists = Vec<(String, Vec<String>)>;
 
 /// A variant and its flags.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Variant {
     /// The variant's name.
     pub name: String,
@@ -22,15 +19,29 @@ pub struct Variant {
     pub flags: Vec<String>,
 }
 
+/// A shape that tables have, and how such a table is read.
+pub(super) struct Shape<T> {
+    /// The shape in words, which read well after "should be".
+    pub(super) words: &'static str,
+    /// Converts a value; `None` if it has another shape.
+    pub(super) convert: fn(&ModuleValue) -> Option<T>,
+}
+
+/// A list of strings.
+pub(super) const STRINGS: Shape<Vec<String>> =
+    Shape { words: "a list of strings", convert: ModuleValue::strings };
+/// Lists of strings by name.
+pub(super) const LISTS: Shape<Lists> =
+    Shape { words: "a dictionary from names to lists of strings", convert: lists };
+/// The flags of variants.
+pub(super) const VARIANTS: Shape<Vec<Variant>> =
+    Shape { words: "a dictionary from variants to lists of flags", convert: variants };
+
 /// A Python file of the tree; empty if the file does not exist.
 pub(super) struct TableFile {
     path: PathBuf,
-    module: Module,
+    pub(super) module: Module,
     pub(super) exists: bool,
-    /// Whether a table that is not understood counts as missing.
-    lenient: bool,
-    /// Problems that were tolerated because the file is lenient.
-    pub(super) problems: RefCell<Vec<String>>,
 }
 
 impl TableFile {
@@ -50,13 +61,7 @@ impl TableFile {
             Err(e) if e.kind() == io::ErrorKind::NotFound => (Module::default(), false),
             Err(source) => return Err(OpenError::Read { path, source }),
         };
-        Ok(Self { path, module, exists, lenient: false, problems: RefCell::default() })
-    }
-
-    /// Sets whether a table that is not understood counts as missing.
-    pub(super) fn lenient(mut self, lenient: bool) -> Self {
-        self.lenient = lenient;
-        self
+        Ok(Self { path, module, exists })
     }
 
     /// Returns the value that the file assigns to a name, if it does.
@@ -72,47 +77,25 @@ impl TableFile {
         OpenError::Table { file: self.path.clone(), name, expected }
     }
 
-    /// Notes that the file exists but lacks this table; only in a lenient file.
-    pub(super) fn should_have(&self, name: &str) {
-        if self.lenient && self.exists && matches!(self.module.get(name), Ok(None)) {
-            self.problems.borrow_mut().push(format!("{} has no {name}", self.path.display()));
-        }
-    }
-
-    /// Returns `found`. In a lenient file, an error is noted and becomes `None`.
-    pub(super) fn understood<T>(&self, found: Result<Option<T>, OpenError>) -> Result<Option<T>, OpenError> {
-        match found {
-            Err(problem) if self.lenient => {
-                self.problems.borrow_mut().push(format!("{problem}; ignored"));
-                Ok(None)
-            }
-            found => found,
-        }
+    /// Returns the table of this name, if the file has one.
+    ///
+    /// # Errors
+    /// A value that is not a literal, or has another shape.
+    fn table<T>(&self, name: &'static str, shape: &Shape<T>) -> Result<Option<T>, OpenError> {
+        let Some(value) = self.get(name)? else { return Ok(None) };
+        (shape.convert)(value).map(Some).ok_or_else(|| self.shape(name, shape.words))
     }
 
     pub(super) fn strings(&self, name: &'static str) -> Result<Option<Vec<String>>, OpenError> {
-        let shape = || self.shape(name, "a list of strings");
-        let found =
-            self.get(name).and_then(|value| value.map(|value| value.strings().ok_or_else(shape)).transpose());
-        self.understood(found)
+        self.table(name, &STRINGS)
     }
 
     pub(super) fn lists(&self, name: &'static str) -> Result<Option<Lists>, OpenError> {
-        self.understood(
-            self.get(name).and_then(|value| value.map(|value| self.as_lists(name, value)).transpose()),
-        )
+        self.table(name, &LISTS)
     }
 
-    /// Converts a dictionary of lists. V8 9.3 has a list within a list of flags; its elements are inserted in its
-    /// place.
-    pub(super) fn as_lists(&self, name: &'static str, value: &ModuleValue) -> Result<Lists, OpenError> {
-        const SHAPE: &str = "a dictionary from names to lists of strings";
-        let ModuleValue::Dict(pairs) = value else { return Err(self.shape(name, SHAPE)) };
-        let lists = pairs.iter().map(|(key, value)| match (key, flat(value)) {
-            (ModuleValue::Str(key), Some(strings)) => Ok((key.clone(), strings)),
-            _ => Err(self.shape(name, SHAPE)),
-        });
-        lists.collect()
+    pub(super) fn variants(&self, name: &'static str) -> Result<Option<Vec<Variant>>, OpenError> {
+        self.table(name, &VARIANTS)
     }
 
     /// Reads VARIANT_FLAGS of trees before 2015: flags by name; in 2012, lists of flags without names.
@@ -145,34 +128,28 @@ impl TableFile {
         };
         Ok(Some(variants))
     }
+}
 
-    /// Reads ALL_VARIANT_FLAGS and similar tables: each variant has a list of lists of flags, and the first of these
-    /// counts.
-    pub(super) fn variants(&self, name: &'static str) -> Result<Option<Vec<Variant>>, OpenError> {
-        self.understood(
-            self.get(name).and_then(|value| value.map(|value| self.as_variants(name, value)).transpose()),
-        )
-    }
+/// Converts a dictionary of lists. V8 9.3 has a list within a list of flags; its elements are inserted in its place.
+fn lists(value: &ModuleValue) -> Option<Lists> {
+    let ModuleValue::Dict(pairs) = value else { return None };
+    let entry = |(key, value): &(ModuleValue, ModuleValue)| match key {
+        ModuleValue::Str(key) => Some((key.clone(), flat(value)?)),
+        _ => None,
+    };
+    pairs.iter().map(entry).collect()
+}
 
-    pub(super) fn as_variants(
-        &self,
-        name: &'static str,
-        value: &ModuleValue,
-    ) -> Result<Vec<Variant>, OpenError> {
-        const SHAPE: &str = "a dictionary from variants to lists of lists of flags";
-        let ModuleValue::Dict(pairs) = value else { return Err(self.shape(name, SHAPE)) };
-        let variants = pairs.iter().map(|(key, value)| {
-            let flags = match value {
-                ModuleValue::List(lists) => lists.first().and_then(ModuleValue::strings),
-                _ => None,
-            };
-            match (key, flags) {
-                (ModuleValue::Str(variant), Some(flags)) => Ok(Variant { name: variant.clone(), flags }),
-                _ => Err(self.shape(name, SHAPE)),
-            }
-        });
-        variants.collect()
-    }
+/// Converts ALL_VARIANT_FLAGS and similar tables. Until V8 14, each variant has a list of lists of flags, of which the
+/// first counts.
+fn variants(value: &ModuleValue) -> Option<Vec<Variant>> {
+    let ModuleValue::Dict(pairs) = value else { return None };
+    let variant = |(key, value): &(ModuleValue, ModuleValue)| {
+        let (ModuleValue::Str(name), ModuleValue::List(items)) = (key, value) else { return None };
+        let flags = value.strings().or_else(|| items.first()?.strings())?;
+        Some(Variant { name: name.clone(), flags })
+    };
+    pairs.iter().map(variant).collect()
 }
 
 /// Returns the strings of a list whose elements are strings and lists of strings.

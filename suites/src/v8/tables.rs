@@ -1,22 +1,21 @@
 //! The tables of a tree: variants, aliases, groups, incompatible flags.
 //!
-//! They are read from the tree's own `tools/testrunner`. Missing ones come from the dialect.
+//! They are read from the tree's own `tools/testrunner`. Up to V8 13.8 they are literals, and missing ones come from the
+//! dialect. For later trees, see `newer_tables`.
 
 use std::path::Path;
-
-use serde::{Deserialize, Serialize};
 
 use crate::kit::error::OpenError;
 use crate::kit::options::Framework;
 use crate::syntax::python::ModuleValue;
-use crate::v8::dialect::{Detected, Dialect, Layout, Part};
+use crate::v8::dialect::{Dialect, Layout, Part};
 use crate::v8::runner_source::{self, StatusWords};
 use crate::v8::table_file::TableFile;
 pub use crate::v8::table_file::{Lists, Variant};
 use flotilla_messages::nearest::nearest;
 
 /// The tables of variants, groups and flags of a tree.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tables {
     /// All variants in the order they run: slow ones first, `default` last, otherwise in source order.
     pub variants: Vec<Variant>,
@@ -52,69 +51,50 @@ pub struct Tables {
     pub false_variables: Vec<String>,
     /// The order of a command line's parts.
     pub order: Vec<Part>,
-    /// The file with the variants and incompatible flags, as messages name it.
-    #[serde(skip, default = "variants_file")]
-    pub variants_file: &'static str,
-    /// Tables that were not understood, each with its place. Only a tree newer than the newest known version has any.
-    pub not_understood: Vec<String>,
+    /// Environment variables that make a run quiet (V8 15.6: AI_AGENT_ENV_VARS).
+    pub quiet_variables: Vec<String>,
+    /// What is amiss with the tables. Only trees after V8 13.8 have such problems: in others they are errors.
+    pub problems: TableProblems,
+}
+
+/// What is amiss with the tables of a tree after V8 13.8.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TableProblems {
+    /// Why the tests' flags or expectations may be wrong: one message for each problem, with its place.
+    pub doubts: Vec<String>,
+    /// A warning about what Python has printed besides the tables.
+    pub noise: Option<String>,
+    /// Whether it is unknown which variants or suites are to run.
+    pub is_fatal: bool,
 }
 
 /// The only variant of builds that allow no other, and of tests marked NO_VARIANTS.
 pub const DEFAULT: &str = "default";
 /// The file that defines the variants, from 2016 on.
 pub const VARIANTS_FILE: &str = "tools/testrunner/local/variants.py";
-const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
-const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
+/// The file with the aliases of variants, from 2017 on.
+pub(super) const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
+/// The file with the groups of suites, from 2017 on.
+pub(super) const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 /// The value in every version of V8 that has this table (since 2018).
 const RANDOM_GC_STRESS_FLAGS: &[&str] = &["--random-gc-interval=5000", "--stress-compaction-random"];
 /// Where V8 10 keeps the tables that depend on the build.
-const BUILD_CONFIG: &str = "tools/testrunner/build_config.py";
+pub(super) const BUILD_CONFIG: &str = "tools/testrunner/build_config.py";
 /// The runner of classic trees.
 const RUN_TESTS: &str = "tools/run-tests.py";
 /// Where classic trees of 2014 to early 2016 keep their variants.
 const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
 
-/// All files that [`Tables::read`] looks at.
-pub(super) const SOURCES: [&str; 8] = [
-    VARIANTS_FILE,
-    STANDARD_RUNNER,
-    BASE_RUNNER,
-    BUILD_CONFIG,
-    RUN_TESTS,
-    TEST_SUITE,
-    runner_source::STATUS_WORDS_FILE,
-    runner_source::ORDER_FILE,
-];
-
-fn variants_file() -> &'static str {
-    VARIANTS_FILE
-}
-
 impl Tables {
-    /// Reads a tree's tables.
+    /// Reads the tables of a tree up to V8 13.8.
     ///
     /// # Errors
-    /// A file of the tree that exists but cannot be read, or a table of an unexpected shape. In a tree newer than the
-    /// newest known version, such a table is not an error.
-    pub fn read(root: &Path, tree: &Detected, framework: Framework) -> Result<Self, OpenError> {
-        let dialect = tree.dialect;
+    /// A file of the tree that exists but cannot be read, or a table of an unexpected shape.
+    pub fn read(root: &Path, dialect: &Dialect, framework: Framework) -> Result<Self, OpenError> {
         if dialect.layout == Layout::PerMode {
             return Self::read_classic(root, dialect);
         }
-        let open = |name| Ok::<_, OpenError>(TableFile::open(root, name)?.lenient(tree.newer));
-        let mut not_understood = Vec::new();
-        // Notes that code of a newer tree was not understood, if the tree has a file with such code.
-        let mut or_known = |found: bool, files: &[&str], what: &str| {
-            let file = files.iter().find(|file| root.join(file).is_file());
-            if let Some(file) = file.filter(|_| tree.newer && !found) {
-                not_understood.push(format!("{file}: cannot read {what}; using those of {}", dialect.name));
-            }
-        };
-        let (factors, order) = (runner_source::factors(root), runner_source::order(root));
-        let status_words = runner_source::status_words(root);
-        or_known(factors.is_some(), &runner_source::FACTORS_FILES, "the timeout factors");
-        or_known(status_words.is_some(), &[runner_source::STATUS_WORDS_FILE], "the keywords of status files");
-        or_known(order.is_some(), &[runner_source::ORDER_FILE], "the order of a command line's parts");
+        let open = |name| TableFile::open(root, name);
         let (variants, standard) = (open(VARIANTS_FILE)?, open(STANDARD_RUNNER)?);
         let (base, build) = (open(BASE_RUNNER)?, open(BUILD_CONFIG)?);
         let all = match variants.variants("ALL_VARIANT_FLAGS")? {
@@ -124,9 +104,8 @@ impl Tables {
         let slow = variants.strings("SLOW_VARIANTS")?.unwrap_or_else(|| owned(dialect.slow_variants));
         let fast = variants.strings("FAST_VARIANTS")?.unwrap_or_else(|| owned(&["default"]));
         let or = |found: Option<Vec<String>>, fallback: &[&str]| found.unwrap_or_else(|| owned(fallback));
-        let mut tables = Self {
+        Ok(Self {
             variants: in_order(all, &slow, &fast),
-            fast: Vec::new(),
             aliases: match standard.lists("VARIANT_ALIASES")? {
                 Some(aliases) => aliases,
                 None => dialect.aliases.iter().map(|(name, of)| ((*name).into(), owned(of))).collect(),
@@ -144,27 +123,12 @@ impl Tables {
                 None => or(build.strings("SLOW_ARCHS")?, dialect.timeouts.slow_archs),
                 Some(own) => own,
             },
-            factors: factors.unwrap_or_else(|| dialect_factors(dialect)),
-            status_words,
+            factors: runner_source::factors(root).unwrap_or_else(|| dialect_factors(dialect)),
+            status_words: runner_source::status_words(root),
             false_variables: runner_source::false_variables(root),
-            order: order.unwrap_or_else(|| dialect.order.to_vec()),
-            variants_file: VARIANTS_FILE,
-            not_understood,
-        };
-        for (source, name) in [
-            (&variants, "ALL_VARIANT_FLAGS"),
-            (&standard, "VARIANT_ALIASES"),
-            (&base, "TEST_MAP"),
-            (&base, "DEFAULT_FLAGS"),
-            (&base, "DEBUG_FLAGS"),
-            (&base, "RELEASE_FLAGS"),
-        ] {
-            source.should_have(name);
-        }
-        for source in [variants, standard, base, build] {
-            tables.not_understood.extend(source.problems.into_inner());
-        }
-        Ok(tables)
+            order: runner_source::order(root).unwrap_or_else(|| dialect.order.to_vec()),
+            ..Self::default()
+        })
     }
 
     /// Reads the tables of a tree of V8 3 to 6.5. They are in `run-tests.py`. Variants are in `testsuite.py` from 2014
@@ -218,21 +182,14 @@ impl Tables {
             variants: in_order(all, &owned(dialect.slow_variants), &owned(&["default"])),
             aliases,
             groups: runner.lists("TEST_MAP")?.or(base.lists("TEST_MAP")?).or(default_group),
-            per_variant: Lists::new(),
-            per_build: Lists::new(),
-            per_extra_flag: Lists::new(),
             gc_stress_flags: or(runner.strings("GC_STRESS_FLAGS")?, dialect.gc_stress_flags),
             random_gc_stress_flags: or(runner.strings("RANDOM_GC_STRESS_FLAGS")?, RANDOM_GC_STRESS_FLAGS),
-            runner_flags: Vec::new(),
             debug_flags: or(debug, dialect.debug_flags),
             release_flags: or(release, dialect.release_flags),
             slow_archs: or(runner.strings("SLOW_ARCHS")?, dialect.timeouts.slow_archs),
             factors: dialect_factors(dialect),
-            status_words: None,
-            false_variables: Vec::new(),
             order: dialect.order.to_vec(),
-            variants_file: VARIANTS_FILE,
-            not_understood: Vec::new(),
+            ..Self::default()
         })
     }
 
@@ -240,8 +197,11 @@ impl Tables {
     /// stands for `dev`.
     ///
     /// # Errors
-    /// A name that is neither a variant nor an alias.
+    /// A name that is neither a variant nor an alias, or tables whose problems are fatal.
     pub fn select(&self, list: Option<&str>) -> Result<Vec<Variant>, OpenError> {
+        if self.problems.is_fatal {
+            return Err(OpenError::NoTables(self.problems.doubts.clone()));
+        }
         let list = list.filter(|list| !list.is_empty()).unwrap_or("dev");
         // As the only name, this variant stands for all of `exhaustive`.
         let list = if list == "infra_staging" { "exhaustive" } else { list };
@@ -260,6 +220,7 @@ impl Tables {
                 nearest: nearest(unknown, names().chain(aliases())).map(String::from),
                 variants: names().map(String::from).collect(),
                 aliases: aliases().map(String::from).collect(),
+                doubts: self.problems.doubts.clone().into(),
             });
         }
         Ok(self.variants.iter().filter(|variant| wanted.contains(&variant.name.as_str())).cloned().collect())
@@ -302,12 +263,8 @@ fn runner_flags(
     dialect: &Dialect,
     framework: Framework,
 ) -> Result<Vec<String>, OpenError> {
-    let name = match framework {
-        Framework::Standard => "standard_runner",
-        Framework::NumFuzzer => "num_fuzzer",
-    };
     let by_framework = base.lists("DEFAULT_FLAGS")?.unwrap_or_default();
-    if let Some((_, flags)) = by_framework.into_iter().find(|(of, _)| of == name) {
+    if let Some((_, flags)) = by_framework.into_iter().find(|(of, _)| of == framework.as_str()) {
         return Ok(flags);
     }
     if framework == Framework::NumFuzzer {
@@ -324,7 +281,7 @@ fn dialect_factors(dialect: &Dialect) -> Vec<(String, f64)> {
     dialect.timeouts.builds.iter().map(|(name, factor)| ((*name).to_owned(), *factor)).collect()
 }
 
-fn owned(texts: &[&str]) -> Vec<String> {
+pub(super) fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|text| (*text).into()).collect()
 }
 
@@ -334,7 +291,7 @@ fn dialect_variants(dialect: &Dialect) -> Vec<Variant> {
 }
 
 /// Sorts slow variants first and fast ones last, otherwise in source order.
-fn in_order(mut variants: Vec<Variant>, slow: &[String], fast: &[String]) -> Vec<Variant> {
+pub(super) fn in_order(mut variants: Vec<Variant>, slow: &[String], fast: &[String]) -> Vec<Variant> {
     variants.sort_by_key(|variant| {
         if slow.contains(&variant.name) {
             0
@@ -361,13 +318,8 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let tables = Tables::read(root.path(), &known(false), Framework::Standard);
+        let tables = Tables::read(root.path(), &V9_2, Framework::Standard);
         (root, tables)
-    }
-
-    /// A tree with the rules of V8 9.2.
-    fn known(newer: bool) -> Detected {
-        Detected { dialect: &V9_2, version: None, newer, assumed: false }
     }
 
     fn names(variants: &[Variant]) -> Vec<&str> {
@@ -433,7 +385,7 @@ mod tests {
     fn the_runners_flags_depend_on_the_framework() {
         let flags = |files: &[(&str, &str)], framework| {
             let (root, _) = tree(files);
-            Tables::read(root.path(), &known(false), framework).unwrap().runner_flags
+            Tables::read(root.path(), &V9_2, framework).unwrap().runner_flags
         };
         let both = "DEFAULT_FLAGS = {'standard_runner': ['--s'], 'num_fuzzer': ['--f']}\n";
         assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::Standard), ["--s"]);
@@ -445,21 +397,10 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_parts_of_a_newer_tree_are_reported_and_harmless() {
-        let (root, refused) = tree(&[(VARIANTS_FILE, "SLOW_VARIANTS = f()\nALL_VARIANT_FLAGS = ['a']\n")]);
-        assert!(refused.is_err());
-        let tables = Tables::read(root.path(), &known(true), Framework::Standard).unwrap();
-        assert_eq!(tables.variants.len(), V9_2.variants.len());
-        let [shape, call] = tables.not_understood.as_slice() else { panic!("{:?}", tables.not_understood) };
-        assert!(shape.contains("ALL_VARIANT_FLAGS should be a dictionary"), "{shape}");
-        assert!(call.starts_with("tools/testrunner/local/variants.py:1:17: "), "{call}");
-    }
-
-    #[test]
     fn tables_of_another_shape_are_refused() {
         let (_root, tables) = tree(&[(VARIANTS_FILE, "ALL_VARIANT_FLAGS = ['a']\n")]);
         assert!(tables.unwrap_err().to_string().ends_with(
-            "variants.py: ALL_VARIANT_FLAGS should be a dictionary from variants to lists of lists of flags"
+            "variants.py: ALL_VARIANT_FLAGS should be a dictionary from variants to lists of flags"
         ));
         let (_root, tables) = tree(&[(VARIANTS_FILE, "ALL_VARIANT_FLAGS = f()\n")]);
         let text = tables.unwrap_err().to_string();

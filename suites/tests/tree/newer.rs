@@ -1,6 +1,6 @@
 //! Trees that are newer than the known versions, and unusual contents of their files.
 
-use flotilla_messages::{Arg, CaseId, Cases};
+use flotilla_messages::Cases;
 use flotilla_suites::{Filter, Options, Tree};
 use tempfile::TempDir;
 
@@ -27,10 +27,6 @@ fn a_tree_newer_than_what_is_known_hides_nothing() {
     assert_eq!(running(&tree).len(), 3, "what may be skipped runs");
     let warnings = tree.warnings();
     let says = |words: &str| warnings.iter().any(|warning| warning.contains(words));
-    assert!(
-        says("V8 14.1 is newer than the latest supported version; using the rules of 13.8"),
-        "{warnings:?}"
-    );
     assert!(says("mjsunit.status:2: unknown name 'has_new_thing'"), "{warnings:?}");
     assert!(says("mjsunit.status:4: unknown outcome 'MAYBE_NOT'"), "{warnings:?}");
     assert!(!says("status:5: unknown"), "no word of any version: {warnings:?}");
@@ -44,104 +40,21 @@ fn a_tree_newer_than_what_is_known_hides_nothing() {
     assert_eq!(refused(&tree_of((13, 8), &[], &files), &["mjsunit"]).exit_code(), 5);
 }
 
-/// Creates a tree of V8 14.1 with the files that its runner needs. Replaces the text `from` by `to` in `file`. Returns
-/// the tree and its warnings.
-fn newer(file: &str, from: &str, to: &str, more: &[(&str, &str)]) -> (TempDir, Vec<String>) {
-    let texts = [
-        (
-            "tools/testrunner/local/variants.py",
-            "ALL_VARIANT_FLAGS = {\n  \"default\": [[]],\n  \"stress\": [[\"--s\"]],\n}\n",
-        ),
-        (
-            "tools/testrunner/standard_runner.py",
-            "VARIANTS = [\"default\"]\nVARIANT_ALIASES = {\n  \"dev\": VARIANTS,\n}\n",
-        ),
-        (
-            "tools/testrunner/base_runner.py",
-            "TEST_MAP = {\n  \"default\": [\"mjsunit\"],\n}\nDEBUG_FLAGS = []\nRELEASE_FLAGS = \
-             []\nDEFAULT_FLAGS = {\n  \
-             \"standard_runner\": [\"--testing\"],\n}\n",
-        ),
-        ("tools/testrunner/build_config.py", "SCALE_FACTOR = dict(\n  tsan=2,\n)\n"),
+#[test]
+fn a_table_of_a_suite_that_is_not_understood_makes_that_suite_doubtful() {
+    let files = [
         ("test/mjsunit/mjsunit.status", "[]"),
         ("test/mjsunit/a.js", ""),
-        ("test/fuzzer/fuzzer.status", "[]"),
-        ("test/fuzzer/testcfg.py", "SUB_TESTS = [ 'json' ]\n"),
+        ("test/message/message.status", "[]"),
+        ("test/message/b.js", ""),
+        ("test/message/testcfg.py", "ADDITIONAL_VARIANTS = sorted(x)\n"),
     ];
-    let files: Vec<(&str, String)> = texts
-        .iter()
-        .chain(more)
-        .map(|(name, text)| {
-            let text = if *name == file { text.replace(from, to) } else { (*text).to_owned() };
-            assert!(*name != file || text.contains(to), "{file} has {from}");
-            (*name, text)
-        })
-        .collect();
-    let files: Vec<(&str, &str)> = files.iter().map(|(name, text)| (*name, text.as_str())).collect();
     let root = tree_of((14, 1), &[], &files);
-    let tree = open(&root, &["mjsunit", "fuzzer"]);
-    let said = tree.warnings();
-    (root, said)
-}
-
-#[test]
-fn tables_of_a_newer_tree_are_read_as_they_are_written_or_said() {
-    let variants = "tools/testrunner/local/variants.py";
-    let standard = "tools/testrunner/standard_runner.py";
-    let base = "tools/testrunner/base_runner.py";
-    for (file, from, to, names) in [
-        (base, "DEFAULT_FLAGS =", "DEFAULT_FLAGS: dict[str, list[str]] =", &["default"][..]),
-        (standard, "VARIANT_ALIASES", "VARIANTS += ['stress']\nVARIANT_ALIASES", &["stress", "default"]),
-        (standard, "VARIANT_ALIASES", "VARIANTS.append('stress')\nVARIANT_ALIASES", &["stress", "default"]),
-        (
-            variants,
-            "}\n",
-            "}\nALL_VARIANT_FLAGS['new'] = [['--n']]\nALL_VARIANT_FLAGS |= {'x': [[]]}\n",
-            &["default"],
-        ),
-    ] {
-        let (root, said) = newer(file, from, to, &[]);
-        let tree = open(&root, &["mjsunit"]);
-        let listed: Vec<String> =
-            tree.entries().map(|entry| tree.case(entry.id).unwrap().name.variant.clone()).collect();
-        assert_eq!(listed, names, "{to}");
-        assert!(
-            tree.entries().all(|entry| argv_of(&tree, entry.id).contains(&"--testing".to_owned())),
-            "{to}"
-        );
-        assert!(!said.iter().any(|said| said.contains(".py")), "{to}: {said:?}");
-    }
-    let fuzzer = "test/fuzzer/testcfg.py";
-    for (file, from, to, says) in [
-        (base, "DEFAULT_FLAGS =", "FLAGS =", "base_runner.py has no DEFAULT_FLAGS"),
-        (
-            standard,
-            "VARIANT_ALIASES",
-            "if X:\n  VARIANTS += ['stress']\nVARIANT_ALIASES",
-            "standard_runner.py:5:",
-        ),
-        (
-            variants,
-            "}\n",
-            "}\nALL_VARIANT_FLAGS.pop('stress')\n",
-            "variants.py:5:1: 'ALL_VARIANT_FLAGS' is changed",
-        ),
-        (
-            fuzzer,
-            "SUB_TESTS = [ 'json' ]",
-            "SUB_TESTS = sorted(x)",
-            "test/fuzzer/testcfg.py:1:13: calls are not",
-        ),
-        (fuzzer, "[ 'json' ]", "3", "test/fuzzer/testcfg.py: SUB_TESTS is not a list"),
-    ] {
-        let (_, said) = newer(file, from, to, &[]);
-        assert!(said.iter().any(|said| said.contains(says)), "{to}: {said:?}");
-    }
-}
-
-fn argv_of(tree: &Tree, id: CaseId) -> Vec<String> {
-    let words = tree.case(id).unwrap().args.into_iter();
-    words.filter_map(|word| if let Arg::Text(text) = word { Some(text) } else { None }).collect()
+    let tree = open(&root, &["mjsunit", "message"]);
+    let problem = "test/message/testcfg.py:1:23: calls are not supported";
+    assert!(tree.warnings()[0].starts_with(problem), "{:?}", tree.warnings());
+    let doubts: Vec<_> = tree.entries().map(|entry| tree.case(entry.id).unwrap().expectation.doubt).collect();
+    assert_eq!(doubts, [None, Some(format!("{problem}."))]);
 }
 
 #[test]

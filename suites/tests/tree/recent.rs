@@ -298,7 +298,7 @@ fn filecheck_judges_by_what_a_tests_own_file_says() {
         ("test/filecheck/b.out", ""),
     ];
     let case = one((13, 7), &[], "filecheck", &files);
-    assert!(matches!(case.judge, Judge::FileCheck), "{:?}", case.judge);
+    assert!(matches!(case.judge, Judge::FileCheck { fails: None, with_stderr: false }), "{:?}", case.judge);
     assert!(has(&case.relative_argv(), "--f"));
     assert_eq!(case.expected_file.unwrap().relative(), "test/filecheck/a.js");
 }

@@ -80,7 +80,7 @@ pub const CONFIG_11_5: &str = r#"{"arch": "x64", "asan": false, "cfi": false, "c
     "verify_heap": false, "verify_predictable": false}"#;
 
 /// Creates a tree of a version, with a runner that defines nothing of use, and a build whose configuration has the keys
-/// `on` set.
+/// `on` set. A tree after V8 13.8 has no runner.
 pub fn tree_of((major, minor): (u32, u32), on: &[&str], files: &[(&str, &str)]) -> TempDir {
     let header = format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
     let mut config = if (major, minor) < (11, 5) { CONFIG } else { CONFIG_11_5 }.to_owned();
@@ -94,5 +94,10 @@ pub fn tree_of((major, minor): (u32, u32), on: &[&str], files: &[(&str, &str)]) 
         ("tools/testrunner/standard_runner.py", "A = 1\n"),
         ("out/build/v8_build_config.json", config.as_str()),
     ];
-    tree(&[&own, files].concat())
+    let root = tree(&[&own, files].concat());
+    if (major, minor) > (13, 8) {
+        // Such a runner would have to have tables.
+        fs::remove_dir_all(root.path().join("tools")).unwrap();
+    }
+    root
 }

@@ -18,7 +18,7 @@ pub fn variables(
     tree: &Detected,
     extra_flags: &[String],
 ) -> Result<Variables, OpenError> {
-    let dialect = tree.dialect;
+    let dialect = &tree.dialect;
     let mut variables = build.variables(options, extra_flags, dialect, &tables.false_variables);
     let names = |names: &[&str]| names.iter().map(|name| String::from(*name)).collect();
     let own = tables.status_words.as_ref().map(|words| words.constants.clone());

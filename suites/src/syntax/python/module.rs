@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use serde::Deserialize;
+
 use super::diagnostic::{Diagnostic, Problem};
 use super::expr::{Expr, Kind, parse_tokens};
 use super::token::{Spanned, Token, each_line};
@@ -12,7 +14,7 @@ use super::token::{Spanned, Token, each_line};
 const MAX_VALUES: usize = 100_000;
 
 /// The value of a literal.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub enum ModuleValue {
     /// A string.
     Str(String),
@@ -55,8 +57,17 @@ impl ModuleValue {
 /// The values that a module assigns to names at its top level, if they are literals.
 #[derive(Clone, Debug, Default)]
 pub struct Module {
+    /// The values, without the effects of statements that were not understood.
     values: BTreeMap<String, ModuleValue>,
+    /// The names whose values depend on such a statement, each with that statement.
     unread: BTreeMap<String, Diagnostic>,
+}
+
+/// A module whose values Python has computed.
+impl From<BTreeMap<String, ModuleValue>> for Module {
+    fn from(values: BTreeMap<String, ModuleValue>) -> Self {
+        Self { values, unread: BTreeMap::new() }
+    }
 }
 
 impl Module {
@@ -90,23 +101,35 @@ impl Module {
             }
             let value = match top_level {
                 true => module.changed(name, &change, *at, &mut budget),
-                false => Err(Problem::new(*at, format!("'{name}' depends on a condition"))),
+                false => {
+                    Err(Problem::new(*at, format!("'{name}' is changed in a loop or under a condition")))
+                }
             };
             match value {
-                // Adding to an unknown value leaves it unknown.
-                Ok(_) if module.unread.contains_key(*name) && !matches!(change, Change::Assign(_)) => {}
                 Ok(value) => {
-                    module.unread.remove(*name);
+                    // An assignment replaces an unknown value, but adding to one leaves it unknown.
+                    let used = if begins { rest } else { statement };
+                    match module.first_unread(used).cloned() {
+                        Some(cause) => module.unread.insert((*name).into(), cause),
+                        None => module.unread.remove(*name),
+                    };
                     module.values.insert((*name).into(), value);
                 }
                 Err(problem) => {
-                    module.values.remove(*name);
                     module.unread.insert((*name).into(), problem.located(file, text));
                 }
             }
         });
         read.map_err(|problem| problem.located(file, text))?;
         Ok(module)
+    }
+
+    /// Returns why the value of a name among these tokens is unknown, if one is.
+    fn first_unread(&self, tokens: &[Spanned<'_>]) -> Option<&Diagnostic> {
+        tokens.iter().find_map(|spanned| match spanned.token {
+            Token::Name(name) => self.unread.get(name),
+            _ => None,
+        })
     }
 
     /// Returns the value of a name after a statement that changes it.
@@ -147,6 +170,11 @@ impl Module {
             Some(problem) => Err(problem),
             None => Ok(self.values.get(name)),
         }
+    }
+
+    /// Returns the value that a name would have without the statements that are not understood.
+    pub fn approximate(&self, name: &str) -> Option<&ModuleValue> {
+        self.values.get(name)
     }
 
     fn value(&self, expr: &Expr, budget: &mut usize) -> Result<ModuleValue, Problem> {
@@ -410,6 +438,13 @@ mod tests {
         assert_eq!(strings(&known, "A"), ["a"]);
         assert!(module("A = f()\nA += ['b']\n").get("A").is_err());
         assert_eq!(strings(&module("A = f()\nA = ['b']\n"), "A"), ["b"]);
+    }
+
+    #[test]
+    fn a_value_made_of_an_unknown_one_is_unknown_for_the_same_reason() {
+        let module = module("A = ['a']\nfor b in c:\n  A.append(b)\nB = A + ['b']\nC = []\nC += B\n");
+        assert_eq!(module.get("C").unwrap_err().line, 3);
+        assert_eq!(module.approximate("C").unwrap().strings().unwrap(), ["a", "b"]);
     }
 
     #[test]

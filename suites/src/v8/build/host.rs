@@ -20,12 +20,21 @@ pub fn host_system() -> &'static str {
 /// Whether this host lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`: IsS390SimdSupported,
 /// GuessPowerProcessorVersion). False if `arch` is not this host's, or if the processor cannot be determined.
 pub fn lacks_simd(arch: &str) -> bool {
-    let cpuinfo = || std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     match arch {
         "s390x" if host_arch() == arch => without_vef1(&cpuinfo()),
         "ppc64" if host_arch() == arch => before_power9(&cpuinfo()),
         _ => false,
     }
+}
+
+/// Whether this host has LoongArch's vector instructions (V8 15.6 `local/utils.py`: IsLoongArchLSXSupported).
+pub fn has_lsx() -> bool {
+    let is_features = |line: &&str| line.to_lowercase().starts_with("features");
+    cpuinfo().lines().filter(is_features).any(|line| line.split(' ').any(|feature| feature == "lsx"))
+}
+
+fn cpuinfo() -> String {
+    std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()
 }
 
 /// Whether `cpuinfo` lists facilities, and 135 (VEF1) is not one of them.

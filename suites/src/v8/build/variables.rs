@@ -1,7 +1,7 @@
 //! The variables of status file conditions.
 
 use super::Build;
-use super::host::{host_system, lacks_simd};
+use super::host::{has_lsx, host_system, lacks_simd};
 use crate::expectations::{Variable, Variables};
 use crate::kit::options::Options;
 use crate::v8::dialect::{Dchecks, Dialect, Property};
@@ -68,7 +68,9 @@ impl Build {
         // V8 7.0: as simulator_run, but for these architectures only.
         let simulator = ["mipsel", "arm", "arm64"].contains(&self.arch.as_str()) && self.simulator;
         variables.set("simulator", simulator);
-        variables.set("optimize_for_size", extra_flags.iter().any(|flag| flag == "--optimize-for-size"));
+        for (name, flag) in dialect.flag_variables {
+            variables.set(*name, extra_flags.iter().any(|extra| extra == flag));
+        }
         // From V8 11.5 on, the configuration contains mips_arch_variant and simd_mips.
         if !self.variables.contains_key("mips_arch_variant") {
             variables.set(
@@ -114,6 +116,7 @@ impl Build {
         }
         extra_flags.iter().any(|flag| rules.flags.contains(&flag.as_str()))
             || rules.archs.contains(&arch)
+            || rules.without_lsx && arch == "loong64" && (self.simulator || !has_lsx())
             || !self.simulator && lacks_simd(arch)
     }
 }

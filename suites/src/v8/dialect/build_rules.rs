@@ -120,6 +120,8 @@ pub struct NoSimd {
     pub flags: &'static [&'static str],
     /// The build's architecture is one of these.
     pub archs: &'static [&'static str],
+    /// The build is for loong64, and runs on a simulator or on a processor without LSX (V8 15.6).
+    pub without_lsx: bool,
     /// The build's architecture is one of these and it does not use MSA on revision 6. For these architectures, nothing
     /// else counts.
     pub archs_without_msa: &'static [&'static str],

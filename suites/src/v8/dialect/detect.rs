@@ -4,37 +4,48 @@ use std::fmt;
 use std::path::Path;
 
 use super::checkout::looks_like_test262;
-use super::recent::{NEWEST, NEWEST_KNOWN};
+use super::newer::NEWEST_COMPARED;
+use super::recent::{NEWEST, NEWEST_NUMBERED};
 use super::test262::BARE_TEST262;
 use super::versions::V9_2;
-use super::{Dialect, Layout, Since, Version, classic, older, recent, versions};
+use super::{Dialect, Layout, Since, Version, classic, newer, older, recent, versions};
 use crate::syntax::read::read;
 
 /// The rules for a tree, and its version if that is known.
 #[derive(Clone, Copy, Debug)]
 pub struct Detected {
     /// The rules.
-    pub dialect: &'static Dialect,
+    pub dialect: Dialect,
     /// The tree's own version, if it defines one.
     pub version: Option<Version>,
-    /// Whether the tree is newer than the newest known version. Parts of it that are not understood are then not
-    /// errors.
+    /// Whether the tree is newer than V8 13.8, the last version of which a whole tree was compared. Its Python then
+    /// evaluates its tables, and parts of it that are not understood make results doubtful instead of being errors.
     pub newer: bool,
     /// Whether the tree does not show its version: it has neither a runner nor a version header.
     pub assumed: bool,
 }
 
 impl Detected {
-    fn of(dialect: &'static Dialect) -> Self {
-        Self { dialect, version: None, newer: false, assumed: false }
+    fn of(dialect: &Dialect) -> Self {
+        Self { dialect: *dialect, version: None, newer: false, assumed: false }
     }
 
-    /// Returns a warning for a tree that is newer than the newest known version.
+    fn of_newer(root: &Path, version: Option<Version>) -> Self {
+        Self { dialect: newer::rules(root), version, newer: true, assumed: false }
+    }
+
+    /// Returns a warning for a tree that is newer than all whose runners were compared.
     pub fn warning(&self) -> Option<String> {
-        let version = self.version.filter(|_| self.newer)?;
+        let version = self.version.filter(|version| self.newer && *version > NEWEST_COMPARED)?;
         Some(format!(
-            "V8 {version} is newer than the latest supported version; using the rules of {NEWEST_KNOWN}"
+            "V8 {version} is newer than {NEWEST_COMPARED}, the latest version that was compared; \
+             'runner verify' checks that the same tests run as with tools/run-tests.py"
         ))
+    }
+
+    /// Whether the tree is one of V8 whose own runner needs Python 2.
+    pub fn needs_python2(&self) -> bool {
+        self.version.is_some_and(|version| version < Version::new(9, 8))
     }
 }
 
@@ -60,7 +71,7 @@ fn text(path: &Path) -> Option<String> {
 /// - A runner without test processors gets classic rules, whatever the version.
 /// - Otherwise the version in `include/v8-version.h` decides, if the file defines one.
 /// - Otherwise the files of the tree's own runner decide, if it has one.
-/// - Otherwise the names of the keys in `config` decide. Without a build, the newest rules hold.
+/// - Otherwise the names of the keys in `config` decide. Without a build, the rules of V8 13.8 hold.
 pub fn detect(root: &Path, config: Option<&[u8]>) -> Detected {
     if looks_like_test262(root) {
         return Detected::of(&BARE_TEST262);
@@ -78,13 +89,19 @@ pub fn detect(root: &Path, config: Option<&[u8]>) -> Detected {
         return Detected { version, ..Detected::of(dialect) };
     }
     if let Some(version) = version {
+        if version > NEWEST_NUMBERED {
+            return Detected::of_newer(root, Some(version));
+        }
         let eras = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS];
         let dialect = Since::find(eras, version).unwrap_or(&NEWEST);
-        return Detected { version: Some(version), newer: version > NEWEST_KNOWN, ..Detected::of(dialect) };
+        return Detected { version: Some(version), ..Detected::of(dialect) };
     }
     let contains = |file: &str, word: &str| text(&runner.join(file)).is_some_and(|text| text.contains(word));
     if !runner.is_dir() {
         return Detected { assumed: true, ..Detected::of(by_keys(config)) };
+    }
+    if contains("local/variants.py", "def negate_flag") {
+        return Detected::of_newer(root, None);
     }
     Detected::of(if contains("build_config.py", "ensure_vars") {
         &NEWEST
@@ -168,13 +185,11 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_newer_than_the_supported_versions_is_reported() {
-        let found = detected(&[("include/v8-version.h", &header(14, 1))], None);
-        assert_eq!(
-            found.warning().unwrap(),
-            "V8 14.1 is newer than the latest supported version; using the rules of 13.8"
-        );
-        assert!(found.newer && found.dialect.name == NEWEST.name);
+    fn only_a_tree_newer_than_all_that_were_compared_is_reported() {
+        let of = |major, minor| detected(&[("include/v8-version.h", &header(major, minor))], None);
+        assert!(of(13, 9).newer && of(15, 6).newer && of(15, 6).warning().is_none());
+        let warning = of(15, 7).warning().unwrap();
+        assert!(warning.starts_with("V8 15.7 is newer than 15.6") && warning.contains("runner verify"));
     }
 
     #[test]
@@ -207,6 +222,7 @@ mod tests {
         let runner = "tools/testrunner/standard_runner.py";
         let build_config = ("tools/testrunner/build_config.py", "def ensure_vars(self, build_vars): pass");
         assert_eq!(tree(&[build_config]), NEWEST.name);
+        assert!(detected(&[build_config, (variants, "def negate_flag(flag): pass")], None).newer);
         assert_eq!(tree(&[(variants, "INCOMPATIBLE_FLAGS_PER_VARIANT = {}")]), V9_2.name);
         assert_eq!(tree(&[(variants, "A = 1"), (runner, "EXTRA_DEFAULT_FLAGS = []")]), V8_4.name);
         assert_eq!(tree(&[(variants, "A = 1"), (runner, "A = 1")]), V7_0.name);

@@ -1,7 +1,8 @@
 //! The differences between versions of V8's runner, as data: one [`Dialect`] for each version that changed a rule.
 //!
 //! Each era has a file with the versions from which its rules hold: `classic` (V8 3.14 to 6.5), `older` (6.6 to 9.1),
-//! `versions` (9.2, the base of all others) and `recent` (9.3 and later). Nothing else compares versions. What a tree
+//! `versions` (9.2, the base of all others) and `recent` (9.3 to 13.8). Later trees get their rules from `newer`, by the
+//! text of their runner. Nothing else compares versions. What a tree
 //! states as data is read from the tree ([`crate::v8::tables`], [`crate::v8::runner_source`]). This module has what
 //! trees keep in code, and the defaults for trees that lack the data.
 
@@ -10,6 +11,7 @@ mod builtin;
 mod checkout;
 mod classic;
 mod detect;
+mod newer;
 mod older;
 mod recent;
 mod rules;
@@ -21,7 +23,10 @@ mod versions;
 pub use build_rules::{BuildRules, ConfigKey, ConfigKeys, Dchecks, NoSimd, Property, Simulator};
 pub use checkout::{has_harness, looks_like_test262};
 pub use detect::{Detected, detect};
-pub use rules::{Contradictions, Dialect, Layout, Predictable, SANITIZED, Templates, Test262Rules, Timeouts};
+pub use rules::{
+    Contradictions, Dialect, FileCheckExit, FileCheckRules, Layout, Predictable, SANITIZED, Templates,
+    Test262Rules, Timeouts,
+};
 pub use suite_rules::{Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites};
 pub use test262::{BARE_TEST262, SUITE as TEST262};
 pub use version::{Since, Version};

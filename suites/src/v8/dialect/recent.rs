@@ -1,4 +1,4 @@
-//! The rules of V8 9.3 and later, each derived from those of the version before.
+//! The rules of V8 9.3 to 13.8, each derived from those of the version before.
 //!
 //! Sources: V8's `tools/testrunner` and `test/*/testcfg.py` at the last commit of each minor version. This file has the
 //! rules that trees have in code. What a tree has as data is read from the tree.
@@ -16,10 +16,10 @@ use super::{
 use crate::files::binary::Format;
 use crate::kind::TERM_GRACE;
 
-/// The newest version whose rules are known.
-pub const NEWEST_KNOWN: Version = Version::new(13, 8);
+/// The last version whose rules follow from its number.
+pub const NEWEST_NUMBERED: Version = Version::new(13, 8);
 
-/// The rules of the newest known version.
+/// The rules of that version.
 pub const NEWEST: Dialect = V13_8;
 
 /// The versions at which something changed.

@@ -44,6 +44,16 @@ pub struct Dialect {
     pub build: BuildRules,
     /// Further words of `ASAN_OPTIONS` in builds whose parts are shared libraries.
     pub asan_options_of_components: &'static [&'static str],
+    /// Whether builds with `memory_corruption_api` run without LeakSanitizer (V8 15.6).
+    pub corruption_api_leaks: bool,
+    /// The environment variables of builds with `sandbox_hardware_support` (V8 15.6).
+    pub hardware_sandbox_env: &'static [(&'static str, &'static str)],
+    /// Status variables, each with the extra flag that makes it true.
+    pub flag_variables: &'static [(&'static str, &'static str)],
+    /// Whether FUZZTEST_PRNG_SEED, in suites that set it, is the test's random seed in Base64 (V8 14).
+    pub seeds_fuzz_tests: bool,
+    /// Whether tests get their files by paths relative to the root (V8 15.6).
+    pub relative_paths: bool,
     /// The path of the tree's symbolizer, relative to the root, in arm64 builds that run on arm64. `None` if they use
     /// the same symbolizer as other builds (V8 13.8).
     pub arm64_symbolizer: Option<&'static str>,
@@ -85,6 +95,12 @@ pub struct Dialect {
     pub skip_linker_warnings: bool,
     /// Whether the judges of webkit and inspector ignore lines that start with `###`.
     pub lines_skip_hashes: bool,
+    /// Whether the judges of webkit and inspector ignore the warnings about all unknown flags (V8 15.6).
+    pub lines_skip_unknown_flags: bool,
+    /// Whether the judges of webkit and inspector compare every block between `==` lines (V8 15.6).
+    pub lines_every_block: bool,
+    /// The rules of the suite filecheck.
+    pub filecheck: FileCheckRules,
     /// Whether the judge of message checks the exit code.
     pub template_exit_code_counts: bool,
     /// The rules of V8's own suite test262.
@@ -138,6 +154,38 @@ pub struct Contradictions {
     /// Whether all flags of the command line count rather than only those of the file, and whether V8's flags that
     /// switch off its own check are respected (V8 13.2).
     pub whole_command: bool,
+    /// Whether a flag with a value, such as `--size=1`, has no negation (V8 15.6 `variants.py`, `negate_flag`).
+    pub values_lack_negation: bool,
+    /// Whether `--fuzzing` switches the check off for all flags, not only for those after it (V8 15.6).
+    pub fuzzing_covers_all: bool,
+    /// Whether `--no-abort-on-contradictory-flags` switches the check off for the flags after it (until V8 13.8).
+    pub no_abort_switch: bool,
+    /// Whether `--flag-processing-mode=ignore-contradictions` does (V8 15.6).
+    pub processing_mode_switch: bool,
+    /// Whether `--allow-overwriting-for-next-flag` switches the check off for one flag (until V8 13.8).
+    pub overwriting_switch: bool,
+}
+
+/// What the suite filecheck checks besides stdout (V8 `outproc/filecheck.py`, `test/filecheck/testcfg.py`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileCheckRules {
+    /// The exit codes that tests must have.
+    pub exit: FileCheckExit,
+    /// Whether stderr is checked after stdout (V8 15.6).
+    pub with_stderr: bool,
+}
+
+/// The exit codes that tests of the suite filecheck must have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileCheckExit {
+    /// Any (until V8 13.8).
+    Any,
+    /// 0 for all tests.
+    Zero,
+    /// Not 0 for tests whose names begin with `crash`, and 0 for the others (V8 14.3).
+    ByName,
+    /// Some tests must not exit with 0, but the suite's `testcfg.py` chooses them by a rule that is not known.
+    Unknown,
 }
 
 /// The placeholders of message test templates, and the output lines that are ignored (V8 `outproc/message.py`).
@@ -149,6 +197,8 @@ pub struct Templates {
     pub negative_numbers: bool,
     /// Lines of output that are ignored.
     pub ignored_lines: &'static [&'static str],
+    /// Beginnings of further lines that are ignored (V8 15.6).
+    pub ignored_prefixes: &'static [&'static str],
 }
 
 /// The rules of V8's own suite test262 (`test/test262/testcfg.py`).
@@ -166,6 +216,8 @@ pub struct Test262Rules {
     pub async_must_complete: bool,
     /// Whether a test of `staging` is listed once if V8 has its own version of it (V8 12.7).
     pub local_staging_once: bool,
+    /// Whether a test with the flag `CanBlockIsFalse` gets `--no-can-block` (V8 14).
+    pub no_can_block: bool,
 }
 
 /// Time limits of tests: the default in seconds, and factors.

@@ -1,11 +1,9 @@
 //! The rules of one suite: its test files and programs, and how its tests run and are judged.
 
-use serde::{Deserialize, Serialize};
-
 use crate::files::binary::Format;
 
 /// A part of a command line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// The files; the test is last or nearly last.
     Files,

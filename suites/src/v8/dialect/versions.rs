@@ -2,9 +2,9 @@
 
 use super::builtin::VARIANTS_9_2;
 use super::{
-    BuildRules, ConfigKey, ConfigKeys, Contradictions, Dchecks, Dialect, Directives, Judging, Layout,
-    Listing, NamedBy, NoSimd, Part, Predictable, Property, SANITIZED, Simulator, Since, SuiteRules,
-    SuiteVariants, Suites, Templates, Test262Rules, Timeouts,
+    BuildRules, ConfigKey, ConfigKeys, Contradictions, Dchecks, Dialect, Directives, FileCheckExit,
+    FileCheckRules, Judging, Layout, Listing, NamedBy, NoSimd, Part, Predictable, Property, SANITIZED,
+    Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates, Test262Rules, Timeouts,
 };
 use crate::expectations::{Syntax, Vocabulary};
 use crate::files::binary::Format;
@@ -453,10 +453,16 @@ pub const V9_2: Dialect = Dialect {
             // V8's list of five lacks a comma between the second and third, so those two match nothing.
             flags: &["--noenable-sse3", "--no-enable-ssse3", "--noenable-sse4-1", "--no-enable-sse4_1"],
             archs: &[],
+            without_lsx: false,
             archs_without_msa: &["mips64el", "mipsel"],
         },
     },
     asan_options_of_components: &[],
+    corruption_api_leaks: false,
+    hardware_sandbox_env: &[],
+    flag_variables: &[("optimize_for_size", "--optimize-for-size")],
+    seeds_fuzz_tests: false,
+    relative_paths: false,
     arm64_symbolizer: None,
     timeouts: TIMEOUTS_9_2,
     term_grace: None,
@@ -491,16 +497,33 @@ pub const V9_2: Dialect = Dialect {
             ],
         ),
     ],
-    contradictions: Contradictions { negations: false, same_flag_agrees: false, whole_command: false },
+    contradictions: Contradictions {
+        negations: false,
+        same_flag_agrees: false,
+        whole_command: false,
+        values_lack_negation: false,
+        fuzzing_covers_all: false,
+        no_abort_switch: true,
+        processing_mode_switch: false,
+        overwriting_switch: true,
+    },
     heavy_is_slow: false,
     heavy_first: false,
     filters_before_variants: true,
     message_basename_is_js: false,
-    templates: Templates { addresses: false, negative_numbers: false, ignored_lines: &[] },
+    templates: Templates {
+        addresses: false,
+        negative_numbers: false,
+        ignored_lines: &[],
+        ignored_prefixes: &[],
+    },
     blank_webkit_passes: false,
     lines_exit_code_counts: true,
     skip_linker_warnings: true,
     lines_skip_hashes: true,
+    lines_skip_unknown_flags: false,
+    lines_every_block: false,
+    filecheck: FileCheckRules { exit: FileCheckExit::Any, with_stderr: false },
     template_exit_code_counts: true,
     test262: Test262Rules {
         raw_has_no_harness: false,
@@ -509,6 +532,7 @@ pub const V9_2: Dialect = Dialect {
         splits_feature_flags: false,
         async_must_complete: false,
         local_staging_once: false,
+        no_can_block: false,
     },
     layout: Layout::Configured,
     vocabulary: Vocabulary::Modern,

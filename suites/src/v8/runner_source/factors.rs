@@ -6,7 +6,7 @@ use super::source::{between, function, text, tokens};
 use crate::syntax::python::token::Token;
 
 /// The files that may have the factors, newer ones first.
-pub const FILES: [&str; 2] = ["tools/testrunner/build_config.py", "tools/testrunner/base_runner.py"];
+const FILES: [&str; 2] = ["tools/testrunner/build_config.py", "tools/testrunner/base_runner.py"];
 
 /// Returns the factors of builds for which a variable is true. From V8 11.5 on they are in the table SCALE_FACTOR, from
 /// 10.5 on in `factors` in `timeout_scalefactor`, before that in the statements of `_timeout_scalefactor`. `None` if

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::source::{between, text, tokens};
 use crate::syntax::python::token::Token;
@@ -12,7 +12,7 @@ use crate::syntax::python::{Module, ModuleValue};
 pub const FILE: &str = "tools/testrunner/local/statusfile.py";
 
 /// The words and constants of a tree's status files.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct StatusWords {
     /// The outcomes and modifiers, `ALWAYS` among them.
     pub keywords: Vec<String>,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64ct::{Base64, Encoding};
 use flotilla_messages::{Arg, Expectation, TestCase};
 
 use super::prepared::V8TestData;
@@ -82,7 +83,8 @@ impl PreparedTest for V8Test {
             prefix: context.prefix.to_vec(),
             program: suite.program_of(self.key).clone(),
             args: shell_flags.chain(params).collect(),
-            env: self.environment(),
+            relative_paths: suite.run.dialect.relative_paths,
+            env: self.environment(context.seed),
             unset_env: rules.unset_env.iter().map(|name| (*name).into()).collect(),
             timeout: Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
             term_grace: suite.run.dialect.term_grace,
@@ -141,9 +143,14 @@ impl V8Test {
 
     /// Returns the environment variables that the test adds to the run's. The test's own values override the
     /// sanitizers'.
-    fn environment(&self) -> BTreeMap<String, String> {
+    fn environment(&self, seed: i64) -> BTreeMap<String, String> {
         let mut environment = self.suite.run.sanitizer_env.clone();
         environment.extend(self.prepared.env.clone());
+        if self.suite.run.dialect.seeds_fuzz_tests
+            && let Some(value) = environment.get_mut("FUZZTEST_PRNG_SEED")
+        {
+            *value = Base64::encode_string(seed.to_string().as_bytes());
+        }
         environment
     }
 

@@ -4,20 +4,28 @@ use flotilla_messages::{Arg, Judge, TemplateRules};
 
 use super::case::V8Test;
 use crate::files::walk::FileKey;
-use crate::v8::dialect::{Dialect, Judging};
+use crate::v8::dialect::{Dialect, FileCheckExit, Judging};
 
 impl V8Test {
     /// Returns the judge of an instance, and the file that the judge compares the output with.
     pub fn judging(&self, name: &str, reverse: bool) -> (Judge, Option<Arg>) {
         let Self { suite, prepared, .. } = self;
-        let dialect = suite.run.dialect;
+        let dialect = &suite.run.dialect;
         let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
         match suite.rules.judging {
             Judging::ExitCode => (Judge::ExitCode, None),
             // The exit code -1 means that the fuzzer rejects its input.
             Judging::Fuzzer => (Judge::ExitCodes(vec![255]), None),
-            Judging::FileCheck => (Judge::FileCheck, Some(suite.dir.arg(&file_name()))),
+            Judging::FileCheck => {
+                let fails = match dialect.filecheck.exit {
+                    FileCheckExit::Any | FileCheckExit::Unknown => None,
+                    FileCheckExit::Zero => Some(false),
+                    FileCheckExit::ByName => Some(name.starts_with("crash")),
+                };
+                let judge = Judge::FileCheck { fails, with_stderr: dialect.filecheck.with_stderr };
+                (judge, Some(suite.dir.arg(&file_name())))
+            }
             Judging::Template => {
                 let file = if dialect.message_basename_is_js { format!("{name}.js") } else { file_name() };
                 let judge = Judge::Template {
@@ -37,6 +45,8 @@ impl V8Test {
                     skip_linker_warnings: dialect.skip_linker_warnings,
                     skip_hashes: dialect.lines_skip_hashes,
                     blank_passes: comments && dialect.blank_webkit_passes,
+                    skip_unknown_flags: dialect.lines_skip_unknown_flags,
+                    every_block: dialect.lines_every_block,
                 };
                 (judge, beside("-expected.txt"))
             }
@@ -72,6 +82,7 @@ fn template_rules(dialect: &Dialect) -> TemplateRules {
     TemplateRules {
         skip_linker_warnings: dialect.skip_linker_warnings,
         ignored_lines: templates.ignored_lines.iter().map(|line| (*line).to_owned()).collect(),
+        ignored_prefixes: templates.ignored_prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
         addresses: templates.addresses,
         negative_numbers: templates.negative_numbers,
     }

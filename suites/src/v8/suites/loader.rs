@@ -19,7 +19,7 @@ use crate::kit::error::OpenError;
 use crate::kit::options::{Framework, Shell};
 use crate::kit::place::Place;
 use crate::syntax::read::read;
-use crate::v8::dialect::{Judging, Listing, Property, SuiteRules, SuiteVariants};
+use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
 use crate::v8::facts::{D8, RunFacts};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tables::{DEFAULT, feature_flags, skipped_features};
@@ -99,7 +99,14 @@ impl SuiteOpener<'_> {
         let shown = path.strip_prefix(run.root()).unwrap_or(&path);
         let status = StatusFile::read(shown, &String::from_utf8_lossy(&bytes), *reading)?;
         let program = run.program(rules.shell);
-        let (config, problems) = SuiteConfig::read(dir.path(), run.root());
+        let (config, mut problems) = SuiteConfig::read(dir.path(), run.root());
+        if rules.judging == Judging::FileCheck && run.dialect.filecheck.exit == FileCheckExit::Unknown {
+            let file = shown.with_file_name("testcfg.py");
+            problems.push(format!(
+                "{}: cannot read which tests must crash; exit codes are ignored",
+                file.display()
+            ));
+        }
         let mut listed = self.list(&program, &config)?;
         let missing = if *by_group { self.leave_out_not_built(&mut listed) } else { Vec::new() };
         Ok(Opened {
@@ -169,7 +176,7 @@ impl SuiteOpener<'_> {
                 Some(own) => own,
                 None => rules.source_flags.iter().map(|flag| (*flag).into()).collect(),
             },
-            feature_flags: if is_test262 { feature_flags(dir.path(), run.dialect)? } else { Vec::new() },
+            feature_flags: if is_test262 { feature_flags(dir.path(), &run.dialect)? } else { Vec::new() },
             skipped_features: if is_test262 { skipped_features(dir.path())? } else { Vec::new() },
             local_staging_once: is_test262 && run.dialect.test262.local_staging_once,
             dir: dir.clone(),

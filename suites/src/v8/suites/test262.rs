@@ -1,5 +1,5 @@
-//! V8's own suite test262 (V8 9.2 to 13.8 `test/test262/testcfg.py`). The flags `generated` and `CanBlock*` have no
-//! effect in it.
+//! V8's own suite test262 (V8 9.2 to 13.8 `test/test262/testcfg.py`). The flag `generated` has no effect in it, nor
+//! have the flags `CanBlock*` before V8 14.
 
 use flotilla_messages::Arg;
 
@@ -59,6 +59,9 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
     }
     if matter.has_flag("module") {
         files.push(Arg::Text("--module".into()));
+    }
+    if rules.no_can_block && matter.has_flag("CanBlockIsFalse") {
+        files.push(Arg::Text("--no-can-block".into()));
     }
     files.push(suite.file(test.name, FileKey::unpack(test.key.0)));
 

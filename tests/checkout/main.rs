@@ -3,7 +3,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod newest;
+mod quiet;
+mod rules;
+#[path = "../support/mod.rs"]
 mod support;
+mod tables;
+mod test_list;
+mod verify;
 
 use std::fs;
 use std::path::Path;
@@ -135,7 +142,7 @@ fn only_the_suites_of_selected_tests_are_read() {
 #[test]
 fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
     let tree = Fixture::of_version(
-        (14, 1),
+        (16, 1),
         &[("a", "exit 1"), ("b", "exit 0"), ("c", "exit 1"), ("d", "exit 0"), ("e", "exit 1")],
     );
     tree.status(
@@ -148,7 +155,8 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
     ends(&ran, 1, &["FAILED", rule, "1 of the unexpected outcomes is doubtful", "not understood"]);
     let all = ran.all();
     assert_eq!(
-        all.matches("V8 14.1 is newer than the latest supported version; using the rules of 13.8").count(),
+        all.matches("V8 16.1 is newer than 15.6, the latest version that was compared; 'runner verify'")
+            .count(),
         1,
         "{all}"
     );

@@ -1,0 +1,198 @@
+//! How a test differs between `runner` and the tree's own runner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::path::Path;
+
+use flotilla_messages::{Judge, Streams, TestCase, shell_words};
+use flotilla_suites::OwnTest;
+use serde_json::{Value, json};
+
+use crate::runner::environment;
+
+/// The value of a variable that is only known when a test starts. The scripts that ask the runners use the same word.
+const SUPPLIED: &str = "supplied";
+/// The fact that holds the expected outcomes.
+pub const OUTCOMES: &str = "expected outcomes";
+
+/// One way in which a test differs.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TestDifference {
+    /// Only `runner` would run the test.
+    OnlyOurs,
+    /// Only the tree's runner would. The text says why `runner` would not.
+    OnlyTheirs(String),
+    /// The tree's runner would run it more than once.
+    Repeated,
+    /// The commands differ.
+    Arguments { ours: Vec<String>, theirs: Vec<String> },
+    /// An environment variable differs; `None` if it is not set.
+    Variable { name: String, ours: Option<String>, theirs: Option<String> },
+    /// One of [`OwnTest::facts`] differs.
+    Fact { name: String, ours: Value, theirs: Value },
+}
+
+impl TestDifference {
+    /// Returns words that are the same for all tests which differ for the same reason.
+    pub fn cause(&self) -> String {
+        match self {
+            Self::OnlyOurs => "run only by runner".into(),
+            Self::OnlyTheirs(_) => "not run by runner".into(),
+            Self::Repeated => "run only once by runner".into(),
+            Self::Arguments { ours, theirs } => {
+                // Files differ from test to test, and so do not tell causes apart.
+                let words = without(ours, theirs).into_iter().chain(without(theirs, ours));
+                let flags: BTreeSet<&str> = words.filter(|word| word.starts_with('-')).collect();
+                if flags.is_empty() {
+                    return "other programs or files, or another order of arguments".into();
+                }
+                format!("other arguments ({})", Vec::from_iter(flags).join(" "))
+            }
+            Self::Variable { name, .. } => format!("another value of {name}"),
+            Self::Fact { name, ours, theirs } if name == OUTCOMES => {
+                format!("{} is expected instead of {}", shown(ours), shown(theirs))
+            }
+            Self::Fact { name, .. } => format!("another {name}"),
+        }
+    }
+
+    /// Returns what `runner` and what the tree's runner would do, in this order.
+    pub fn sides(&self) -> [String; 2] {
+        let command = |words: &[String]| String::from_utf8_lossy(&shell_words::words(words)).into_owned();
+        match self {
+            Self::OnlyOurs => ["runs it".into(), "does not run it".into()],
+            Self::OnlyTheirs(reason) => [reason.clone(), "runs it".into()],
+            Self::Repeated => ["runs it once".into(), "runs it again".into()],
+            Self::Arguments { ours, theirs } => [command(ours), command(theirs)],
+            Self::Variable { ours, theirs, .. } => {
+                [ours, theirs].map(|value| value.clone().unwrap_or_else(|| "not set".into()))
+            }
+            Self::Fact { ours, theirs, .. } => [shown(ours), shown(theirs)],
+        }
+    }
+}
+
+/// Returns the words that remain if each of `others` takes an equal one away.
+fn without<'a>(words: &'a [String], others: &[String]) -> Vec<&'a str> {
+    let mut rest: Vec<&str> = words.iter().map(String::as_str).collect();
+    for other in others {
+        if let Some(at) = rest.iter().position(|word| word == other) {
+            rest.remove(at);
+        }
+    }
+    rest
+}
+
+fn shown(value: &Value) -> String {
+    match value {
+        Value::Null => "none".into(),
+        Value::Bool(yes) => if *yes { "yes" } else { "no" }.into(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(shown).collect::<Vec<_>>().join(" or "),
+        other => other.to_string(),
+    }
+}
+
+/// What the tests of both runners would start in.
+pub struct Conditions<'a> {
+    /// The tree's root.
+    pub root: &'a Path,
+    /// The variables that the tree's runner has inherited.
+    pub inherited: BTreeMap<String, String>,
+    /// The value of LANG for the tests of `runner`.
+    lang: Option<String>,
+}
+
+impl<'a> Conditions<'a> {
+    /// Takes the environment from this process. `keeps_lang` is as in [`environment::of_tests`].
+    pub fn new(root: &'a Path, keeps_lang: bool) -> Self {
+        let variables = |keeps_lang| -> BTreeMap<String, String> {
+            environment::of_tests(keeps_lang)
+                .into_iter()
+                .map(|(name, value)| (text(name), text(value)))
+                .collect()
+        };
+        Self { root, inherited: variables(true), lang: variables(keeps_lang).remove("LANG") }
+    }
+
+    /// Returns the command of a case.
+    pub fn argv(&self, case: &TestCase) -> Vec<String> {
+        case.argv(self.root, &["runner".into(), "shell".into()], None).into_iter().map(text).collect()
+    }
+
+    /// Returns all ways in which a case differs from the test of the tree's runner.
+    pub fn differences(&self, case: &TestCase, own: &OwnTest) -> Vec<TestDifference> {
+        let mut found = Vec::new();
+        let argv = self.argv(case);
+        if argv != own.argv {
+            found.push(TestDifference::Arguments { ours: argv, theirs: own.argv.clone() });
+        }
+        let env = self.env(case);
+        for name in env.keys().chain(own.env.keys()).collect::<BTreeSet<_>>() {
+            let inherited = || self.inherited.get(name).cloned();
+            let [ours, theirs] = [&env, &own.env].map(|env| env.get(name).cloned().unwrap_or_else(inherited));
+            if ours != theirs {
+                found.push(TestDifference::Variable { name: name.clone(), ours, theirs });
+            }
+        }
+        // Each runner only states the facts that the kind of test has.
+        for (name, ours) in self.facts(case) {
+            if let Some(theirs) = own.facts.get(name).filter(|theirs| **theirs != ours) {
+                found.push(TestDifference::Fact { name: name.into(), ours, theirs: theirs.clone() });
+            }
+        }
+        found
+    }
+
+    /// Returns what [`OwnTest::env`] is for the tree's runner.
+    fn env(&self, case: &TestCase) -> BTreeMap<String, Option<String>> {
+        let mut env = BTreeMap::from([("LANG".to_owned(), self.lang.clone())]);
+        env.extend(case.unset_env.iter().map(|name| (name.clone(), None)));
+        env.extend(case.env.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+        let supplied = case.process.iter().flat_map(|process| &process.supplied);
+        env.extend(supplied.map(|(name, _)| (name.clone(), Some(SUPPLIED.into()))));
+        env
+    }
+
+    /// Returns what [`OwnTest::facts`] are for the tree's runner.
+    fn facts(&self, case: &TestCase) -> Vec<(&'static str, Value)> {
+        let mut outcomes: Vec<&str> =
+            case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect();
+        outcomes.sort_unstable();
+        let mut facts = vec![
+            ("time limit", json!(case.timeout.as_secs_f64())),
+            (OUTCOMES, json!(outcomes)),
+            ("mark SLOW", json!(case.slow)),
+            ("mark HEAVY", json!(case.heavy)),
+            ("mark FLAKY", json!(case.marked_flaky.is_some())),
+            ("serial execution", json!(case.serial)),
+        ];
+        if let Some(file) = &case.expected_file {
+            facts.push(("expected file", json!(text(file.resolve(self.root)))));
+        }
+        match &case.judge {
+            Judge::Template { fails, .. } => facts.push(("expected exit with an error", json!(fails))),
+            Judge::FileCheck { fails, .. } => facts.push(("expected exit with an error", json!(fails))),
+            Judge::Exception { expected, negative, must_complete } => facts.extend([
+                ("expected exception", json!(expected)),
+                ("inverted outcome", json!(negative)),
+                ("expected report of completion", json!(must_complete)),
+            ]),
+            Judge::Node(judge) => facts.push(("inverted outcome", json!(judge.negative))),
+            _ => {}
+        }
+        if let Some(process) = &case.process {
+            facts.extend([
+                ("terminal", json!(matches!(process.streams, Streams::Terminal { .. }))),
+                ("input", json!(process.input().is_some())),
+                ("address space", json!(process.address_space)),
+                ("ban on core files", json!(process.no_core)),
+            ]);
+        }
+        facts
+    }
+}
+
+fn text(word: OsString) -> String {
+    word.to_string_lossy().into_owned()
+}

@@ -1,0 +1,96 @@
+//! Runs a Python script that asks the tree's own code, as a command that lists tests.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::time::Instant;
+
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::{ListCommand, ListOutput};
+use serde::de::DeserializeOwned;
+
+use crate::kit::error::ListError;
+use crate::kit::options::Listings;
+
+/// The start of each line with which a script answers. The tree's code, or a wrapper around Python, may print others.
+const MARK: &[u8] = b"flotilla: ";
+/// The environment variable with the script's source, which would make the command unreadable in messages.
+const SOURCE_VARIABLE: &str = "FLOTILLA_SCRIPT";
+/// The number of lines at the end of stderr that an error shows. A traceback ends with its place and its cause.
+const SHOWN_LINES: usize = 6;
+
+/// A script that prints JSON values, each on a line that starts with [`MARK`].
+pub struct PythonScript {
+    /// What the script does. The words become a comment in its command.
+    pub purpose: &'static str,
+    /// The script. Python 2 must be able to parse it, so that the script can say that it needs Python 3.
+    pub source: &'static str,
+    /// The number of bytes that the script may print.
+    pub max_output: usize,
+}
+
+impl PythonScript {
+    /// The output that a script may have which lists tests. Each takes less than a kilobyte, and test262 has half a million
+    /// in the variants `exhaustive`.
+    pub const MAX_LISTING: usize = 2 << 30;
+
+    /// Runs the script in the root of the tree, with the `python3` in PATH. No bytecode is written.
+    ///
+    /// # Errors
+    /// Python does not start, fails, takes too long or prints too much.
+    pub fn run(&self, args: Vec<OsString>, listings: &Listings) -> Result<ScriptOutput, ListError> {
+        let code = format!("import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}", self.purpose);
+        let mut argv = ["python3", "-B", "-c", &code].map(OsString::from).to_vec();
+        argv.extend(args);
+        let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
+        let (timeout, limit) = listings.limit(Instant::now());
+        let command = ListCommand { argv, env, unset_env: Vec::new(), timeout, max_output: self.max_output };
+        let output = listings.run(&command)?;
+        let printed = last_lines(&output);
+        if output.too_long {
+            return Err(ListError::TooLong { mebibytes: self.max_output >> 20, printed });
+        }
+        if output.timed_out {
+            return Err(ListError::Late { limit, printed });
+        }
+        if !output.exit.success() {
+            return Err(ListError::Failed { exit: output.exit, printed });
+        }
+        Ok(ScriptOutput(output.stdout))
+    }
+}
+
+/// Returns the argument `NAME=VALUE`.
+pub fn option(name: &str, value: impl AsRef<OsStr>) -> OsString {
+    OsString::from_iter([name.as_ref(), "=".as_ref(), value.as_ref()])
+}
+
+/// What a script has printed.
+#[derive(Debug)]
+pub struct ScriptOutput(Vec<u8>);
+
+impl ScriptOutput {
+    /// Returns the script's values, in order.
+    pub fn values<T: DeserializeOwned>(&self) -> impl Iterator<Item = Result<T, ListError>> {
+        let answers = self.lines().filter_map(|line| line.strip_prefix(MARK));
+        answers.map(|json| serde_json::from_slice(json).map_err(ListError::Json))
+    }
+
+    /// Returns the first line that has no value and is not blank.
+    pub fn other_line(&self) -> Option<String> {
+        let mut others = self.lines().filter(|line| !line.starts_with(MARK));
+        others.find(|line| !line.trim_ascii().is_empty()).map(|line| untrusted_text(line, LONG))
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.split(|byte| *byte == b'\n')
+    }
+}
+
+/// Formats the end of stderr as indented lines below a message.
+fn last_lines(output: &ListOutput) -> String {
+    let lines = output.stderr.trim_ascii_end().rsplit(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+    let mut shown: Vec<String> =
+        lines.take(SHOWN_LINES).map(|line| format!("\n    stderr: {}", untrusted_text(line, LONG))).collect();
+    shown.reverse();
+    shown.concat()
+}

@@ -1,0 +1,52 @@
+"""Prints the tables of V8's runner as JSON, for newer_tables.rs. Runs in the root of a tree."""
+
+import sys
+
+if sys.version_info[0] < 3:
+  sys.exit('python3 is Python %d.%d' % sys.version_info[:2])
+sys.path[0] = 'tools'
+
+import importlib.util
+import json
+
+
+def names_in(module):
+  """Imports a module of the runner. One that the tree lacks has no names, so that the others still count."""
+  module = 'testrunner.' + module
+  return vars(importlib.import_module(module)) if importlib.util.find_spec(module) else {}
+
+
+def literal(value):
+  """Returns a value as a ModuleValue of the Rust code. Objects that no literal stands for become None."""
+  if isinstance(value, str):
+    return {'Str': value}
+  if isinstance(value, dict):
+    return {'Dict': [[literal(key), literal(item)] for key, item in value.items()]}
+  if isinstance(value, (set, frozenset)):
+    return literal(sorted(value, key=str))
+  if isinstance(value, (list, tuple)):
+    return {'List': [literal(item) for item in value]}
+  return 'None'
+
+
+def constants(names):
+  return {name: literal(value) for name, value in names.items() if name.isupper()}
+
+
+def status_words(names):
+  if 'KEYWORDS' not in names or 'VARIABLES' not in names:
+    return None
+  return {'keywords': list(names['KEYWORDS']), 'constants': [it for it in names['VARIABLES'] if it != 'ALWAYS']}
+
+
+# All modules are imported before any is read, because one may change the tables of another.
+modules = {
+    'tools/testrunner/%s.py' % module.replace('.', '/'): names_in(module)
+    for module in ['local.variants', 'standard_runner', 'base_runner', 'build_config']
+}
+factors = names_in('build_config').get('SCALE_FACTOR')
+print('\nflotilla: ' + json.dumps({
+    'status_words': status_words(names_in('local.statusfile')),
+    'modules': {file: constants(names) for file, names in modules.items()},
+    'factors': list(factors.items()) if isinstance(factors, dict) else None,
+}))

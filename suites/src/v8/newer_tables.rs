@@ -1,0 +1,208 @@
+//! The tables of a tree after V8 13.8, in which code may compute them.
+//!
+//! The tree's modules are imported by Python ([`SCRIPT`]). If that is not allowed or fails, their literals are read as
+//! text. Text cannot show what code does to a table, so all results are then doubtful. A table that cannot be had is never
+//! replaced by that of an older version: it is empty, and results are doubtful too.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::Deserialize;
+
+use super::dialect::Dialect;
+use super::runner_source::{self, StatusWords};
+use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS, Variant};
+use super::tables::{
+    BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order, owned,
+};
+use crate::files::python::PythonScript;
+use crate::kit::error::ListError;
+use crate::kit::options::Options;
+use crate::syntax::python::{Module, ModuleValue};
+
+/// Prints an [`Evaluated`].
+const SCRIPT: PythonScript = PythonScript {
+    purpose: "reads the tables of tools/testrunner",
+    source: include_str!("newer_tables.py"),
+    max_output: 16 << 20,
+};
+
+/// The files with tables.
+const FILES: [&str; 4] = [VARIANTS_FILE, STANDARD_RUNNER, BASE_RUNNER, BUILD_CONFIG];
+
+/// What the script prints.
+#[derive(Deserialize)]
+struct Evaluated {
+    /// The constants of each of [`FILES`], by name.
+    modules: BTreeMap<String, BTreeMap<String, ModuleValue>>,
+    factors: Option<Vec<(String, f64)>>,
+    status_words: Option<StatusWords>,
+}
+
+/// Returns the tables of the tree. What goes wrong is in [`Tables::problems`], so that commands which need no table work
+/// in any tree.
+pub fn read(options: &Options, dialect: &Dialect) -> Tables {
+    let root = &options.root;
+    let mut reader = TableReader::open(options);
+    let variants = reader.variants();
+    let aliases = reader.exact(STANDARD_RUNNER, "VARIANT_ALIASES", &LISTS);
+    let groups = reader.exact(BASE_RUNNER, "TEST_MAP", &LISTS);
+    reader.problems.is_fatal = variants.is_none() || aliases.is_none() || groups.is_none();
+    let mut tables = Tables {
+        variants: variants.unwrap_or_default(),
+        aliases: aliases.unwrap_or_default(),
+        groups,
+        per_variant: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_VARIANT", &LISTS),
+        per_build: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE", &LISTS),
+        per_extra_flag: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &LISTS),
+        runner_flags: reader.runner_flags(options.framework.as_str()),
+        release_flags: reader.or_empty(BASE_RUNNER, "RELEASE_FLAGS", &STRINGS),
+        // The flags of debug builds are in code since V8 11.1.
+        debug_flags: owned(dialect.debug_flags),
+        slow_archs: reader.or_empty(BUILD_CONFIG, "SLOW_ARCHS", &STRINGS),
+        quiet_variables: reader.optional_strings(BASE_RUNNER, "AI_AGENT_ENV_VARS"),
+        false_variables: runner_source::false_variables(root),
+        ..Tables::default()
+    };
+    if options.gc_stress {
+        tables.gc_stress_flags = reader.or_empty(STANDARD_RUNNER, "GC_STRESS_FLAGS", &STRINGS);
+    }
+    if options.random_gc_stress {
+        tables.random_gc_stress_flags = reader.or_empty(STANDARD_RUNNER, "RANDOM_GC_STRESS_FLAGS", &STRINGS);
+    }
+    let TableReader { factors, status_words, mut problems, .. } = reader;
+    let order = runner_source::order(root);
+    for (is_missing, file, what) in [
+        (factors.is_none(), BUILD_CONFIG, "SCALE_FACTOR"),
+        (status_words.is_none(), runner_source::STATUS_WORDS_FILE, "the keywords of status files"),
+        (order.is_none(), runner_source::ORDER_FILE, "the order of a command line's parts"),
+    ] {
+        if is_missing {
+            problems.add(format!("{file}: cannot read {what}"));
+        }
+    }
+    Tables {
+        factors: factors.unwrap_or_default(),
+        status_words,
+        order: order.unwrap_or_else(|| dialect.order.to_vec()),
+        problems,
+        ..tables
+    }
+}
+
+impl TableProblems {
+    /// Adds a problem that makes results doubtful.
+    fn add(&mut self, message: String) {
+        // Tables that are made of one another fail for the same reason.
+        if !self.doubts.contains(&message) {
+            self.doubts.push(message);
+        }
+    }
+}
+
+/// Takes tables from the tree's modules, and notes what is amiss.
+#[derive(Default)]
+struct TableReader {
+    /// The modules by their files.
+    modules: BTreeMap<String, Module>,
+    factors: Option<Vec<(String, f64)>>,
+    status_words: Option<StatusWords>,
+    problems: TableProblems,
+}
+
+impl TableReader {
+    fn open(options: &Options) -> Self {
+        if options.untrusted {
+            return Self::from_text(&options.root, "--untrusted-tree does not allow it");
+        }
+        Self::from_python(options).unwrap_or_else(|error| Self::from_text(&options.root, &error.to_string()))
+    }
+
+    fn from_python(options: &Options) -> Result<Self, ListError> {
+        let output = SCRIPT.run(Vec::new(), &options.listings)?;
+        let Evaluated { modules, factors, status_words } =
+            output.values().next().ok_or(ListError::Silent)??;
+        let modules = modules.into_iter().map(|(file, values)| (file, values.into())).collect();
+        let mut reader = Self { modules, factors, status_words, ..Self::default() };
+        reader.problems.noise = output
+            .other_line()
+            .map(|line| format!("python3 printed more than the tables of tools/testrunner; ignored: {line}"));
+        Ok(reader)
+    }
+
+    /// Reads the files as text. `reason` says why Python has not evaluated them.
+    fn from_text(root: &Path, reason: &str) -> Self {
+        let mut reader = Self {
+            factors: runner_source::factors(root),
+            status_words: runner_source::status_words(root),
+            ..Self::default()
+        };
+        reader.problems.add(format!(
+            "{VARIANTS_FILE} and the other tables were read without Python, and may be incomplete\n    \
+             python3 did not evaluate them: {reason}"
+        ));
+        for file in FILES {
+            match TableFile::open(root, file) {
+                Ok(opened) => {
+                    reader.modules.insert(file.into(), opened.module);
+                }
+                Err(error) => reader.problems.add(error.to_string()),
+            }
+        }
+        reader
+    }
+
+    /// Returns a table, if need be without the effects of statements that were not understood.
+    fn approximate<T>(&mut self, file: &str, name: &str, shape: &Shape<T>) -> Option<T> {
+        let module = self.modules.get(file)?;
+        match module.get(name) {
+            Ok(Some(_)) => {}
+            Ok(None) => self.problems.add(format!("{file} has no {name}")),
+            Err(problem) => self.problems.add(problem.to_string()),
+        }
+        let table = (shape.convert)(module.approximate(name)?);
+        if table.is_none() {
+            self.problems.add(format!("{file}: {name} should be {}", shape.words));
+        }
+        table
+    }
+
+    /// Returns a table only if all of it was understood: a part of it would make the run smaller.
+    fn exact<T>(&mut self, file: &str, name: &str, shape: &Shape<T>) -> Option<T> {
+        let table = self.approximate(file, name, shape)?;
+        self.modules.get(file)?.get(name).is_ok().then_some(table)
+    }
+
+    fn or_empty<T: Default>(&mut self, file: &str, name: &str, shape: &Shape<T>) -> T {
+        self.approximate(file, name, shape).unwrap_or_default()
+    }
+
+    /// Returns a list that a tree need not have.
+    fn optional_strings(&self, file: &str, name: &str) -> Vec<String> {
+        let value = self.modules.get(file).and_then(|module| module.approximate(name));
+        value.and_then(ModuleValue::strings).unwrap_or_default()
+    }
+
+    /// Returns the variants in the order they run.
+    fn variants(&mut self) -> Option<Vec<Variant>> {
+        let all = self.approximate(VARIANTS_FILE, "ALL_VARIANT_FLAGS", &VARIANTS)?;
+        let list = |name| self.optional_strings(VARIANTS_FILE, name);
+        // Code sorts this list, so only Python knows it.
+        let order = list("ALL_VARIANTS");
+        if order.is_empty() {
+            return Some(in_order(all, &list("SLOW_VARIANTS"), &list("FAST_VARIANTS")));
+        }
+        let find = |name: &String| all.iter().find(|variant| variant.name == *name).cloned();
+        Some(order.iter().filter_map(find).collect())
+    }
+
+    /// Returns the flags that the runner of this name passes to all tests.
+    fn runner_flags(&mut self, framework: &str) -> Vec<String> {
+        let Some(all) = self.approximate(BASE_RUNNER, "DEFAULT_FLAGS", &LISTS) else { return Vec::new() };
+        let own = all.into_iter().find(|(name, _)| name == framework);
+        if own.is_none() {
+            self.problems.add(format!("{BASE_RUNNER}: DEFAULT_FLAGS has no '{framework}'"));
+        }
+        own.map(|(_, flags)| flags).unwrap_or_default()
+    }
+}

@@ -1,0 +1,126 @@
+"""Prints the tests that V8's own runner would run, for own_listing.rs: one line of JSON each.
+
+usage, in the root of a tree of V8 9.8 or later: python3 own_listing.py LEFT-OUT,SUITES [run-tests.py's arguments]
+
+The tree's own classes do all the work. Only the processor that would start the tests, and the progress, are replaced.
+"""
+
+import sys
+
+if sys.version_info[0] < 3:
+  sys.exit('python3 is Python %d.%d' % sys.version_info[:2])
+
+import collections
+import importlib.util
+import inspect
+import json
+import os
+import types
+
+ROOT = os.getcwd()
+sys.path[0] = os.path.join(ROOT, 'tools')
+LEFT_OUT = sys.argv[1].split(',')
+INHERITED = dict(os.environ)
+ANSWERS = sys.stdout
+sys.stdout = sys.stderr
+
+# V8 10.8 and later import this package to upload results, which never happens here.
+if importlib.util.find_spec('requests') is None:
+  sys.modules['requests'] = types.ModuleType('requests')
+
+from testrunner import standard_runner
+from testrunner.testproc import base
+
+# The attributes of V8's judges, by the words that `runner verify` has for them.
+JUDGE = {
+    'negative': 'inverted outcome',
+    '_expected_fail': 'expected exit with an error',
+    'expect_d8_fails': 'expected exit with an error',
+    '_expected_exception': 'expected exception',
+    '_async': 'expected report of completion',
+    '_expected_filename': 'expected file',
+}
+
+
+def word(value):
+  text = str(value)
+  return os.path.normpath(text) if os.path.isabs(text) and os.path.exists(text) else text
+
+
+def judge_facts(test):
+  # Without the judge, everything else about a test can still be compared.
+  try:
+    judge = test.output_proc
+  except TypeError:
+    return {}
+  found = {words: getattr(judge, name) for name, words in JUDGE.items() if hasattr(judge, name)}
+  return {words: word(value) if isinstance(value, os.PathLike) else value for words, value in found.items()}
+
+
+def describe(test, context):
+  # The order matters: asking for the expected outcomes may make a test forget its marks.
+  facts = {'mark SLOW': test.is_slow, 'mark HEAVY': test.is_heavy}
+  command = test.get_command(*context)
+  facts['time limit'] = float(command.timeout)
+  facts['expected outcomes'] = sorted(test.expected_outcomes)
+  facts.update(judge_facts(test))
+  env = dict(os.environ, **command.env)
+  return {
+      'name': '%s/%s' % (test.suite.name, test.name),
+      'variant': test.variant,
+      'argv': [str(it) for it in command.cmd_prefix] + [os.path.abspath(command.shell)] + [word(it) for it in command.args],
+      'env': {name: env.get(name) for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)},
+      'facts': facts,
+  }
+
+
+class Passed(object):
+  has_unexpected_output = is_rerun = is_skipped = is_grouped = False
+  output = None
+  as_list = []
+
+
+class Listing(base.TestProc):
+  """Takes the place of the processor that would run the tests."""
+
+  def __init__(self, first, *_, **__):
+    super().__init__()
+    self.first = first
+    self.waiting = collections.deque()
+    self._requirement = base.DROP_RESULT
+
+  def next_test(self, test):
+    # Since V8 10.5, commands are made by a context, which is the processor's first argument.
+    context = [self.first] if inspect.signature(test.get_command).parameters else []
+    ANSWERS.write('\nflotilla: %s\n' % json.dumps(describe(test, context)))
+    self.waiting.append(test)
+    return True
+
+  def run(self, *_):
+    while self.waiting:
+      self._send_result(self.waiting.popleft(), Passed())
+
+
+class NoProgress(base.TestProcObserver):
+
+  def __init__(self, *_, **__):
+    super().__init__()
+
+  def finished(self):
+    pass
+
+
+class Runner(standard_runner.StandardTestRunner):
+
+  def _args_to_suite_names(self, *args):
+    return [name for name in super()._args_to_suite_names(*args) if name not in LEFT_OUT]
+
+  def _create_progress_indicators(self, *_):
+    return []
+
+
+standard_runner.ExecutionProc = Listing
+standard_runner.ProgressProc = NoProgress
+code = Runner().execute(sys.argv[2:])
+# The exit code is 2 if no test would run.
+sys.exit(0 if code == 2 else code)

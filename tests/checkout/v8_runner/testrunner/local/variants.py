@@ -1,0 +1,10 @@
+ALL_VARIANT_FLAGS = {
+    'default': [],
+    'stress': ['--stress'],
+}
+INCOMPATIBLE_FLAGS_PER_VARIANT = {'stress': ['--calm']}
+for name in ALL_VARIANT_FLAGS:
+  INCOMPATIBLE_FLAGS_PER_VARIANT[name] = INCOMPATIBLE_FLAGS_PER_VARIANT.get(name, []) + ['--never']
+INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE = {'lite_mode': INCOMPATIBLE_FLAGS_PER_VARIANT['stress']}
+INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG = {}
+FAST_VARIANTS = {'default'}

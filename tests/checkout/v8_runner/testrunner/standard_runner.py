@@ -1,0 +1,38 @@
+import argparse
+import fnmatch
+import os
+
+from testrunner import base_runner
+from testrunner.objects.testcase import TestCase
+
+VARIANT_ALIASES = {'dev': ['default']}
+GC_STRESS_FLAGS = ['--gc-interval=7']
+ExecutionProc = None
+
+
+class StandardTestRunner:
+
+  def execute(self, words):
+    parser = argparse.ArgumentParser(allow_abbrev=False)
+    for name in 'test-root outdir random-seed command-prefix slow-tests pass-fail-tests'.split():
+      parser.add_argument('--' + name)
+    parser.add_argument('--variants', default='default')
+    parser.add_argument('--timeout', type=int, default=60)
+    parser.add_argument('--extra-flags', action='append', default=[])
+    parser.add_argument('tests', nargs='*')
+    options = parser.parse_args(words)
+    os.environ['LANG'] = 'en_US.UTF-8'
+    patterns = options.tests or [suite + '/*' for suite in base_runner.TEST_MAP['default']]
+    assert self._args_to_suite_names(patterns) == ['mjsunit'], 'cannot load the suites'
+    execution = ExecutionProc('context')
+    for file in sorted(os.listdir(os.path.join(options.test_root, 'mjsunit'))):
+      name, extension = os.path.splitext(file)
+      is_test = extension == '.js' and name != 'mjsunit'
+      if is_test and any(fnmatch.fnmatch('mjsunit/' + name, pattern) for pattern in patterns):
+        for variant in options.variants.split(','):
+          execution.next_test(TestCase(name, variant, options))
+    execution.run()
+    return 0
+
+  def _args_to_suite_names(self, patterns):
+    return sorted({pattern.split('/')[0] for pattern in patterns})
