@@ -7,8 +7,8 @@ use std::sync::Arc;
 use flotilla_messages::{Cases, Entry, RunHeader};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{
-    Description, FilterFacts, Listings, NodeOptions, OpenError, Options, Products, TestFilter, Wanted,
-    is_node,
+    Description, FilterFacts, Listings, NodeOptions, OpenError, Options, OwnRunnerError, Products,
+    TestFilter, Wanted, is_node,
 };
 
 use crate::record::RecordStore;
@@ -418,8 +418,11 @@ fn begin_round(cli: &Cli, tree: &Products, first: bool) -> RunHeader {
     overview::header(tree, asked)
 }
 
-/// Fails if tests are chosen in a way that the tree's own runner does not know.
+/// Fails if tests are chosen in a way that the tree's own runner does not know, or if it must not be asked.
 fn check_verifiable(cli: &Cli) -> Result<(), AppError> {
+    if cli.untrusted_tree {
+        return Err(OwnRunnerError::Untrusted.into());
+    }
     let options = [
         (!cli.choosing.exclude.is_empty(), "--exclude"),
         (!cli.choosing.filter.is_empty(), "--filter"),

@@ -17,7 +17,7 @@ options! {
     /// Options that choose tests besides TESTS.
     #[derive(Debug, Default, Args)]
     pub struct Choosing {
-        /// Also run the tests in this file, which has one of TESTS on each line. Comments begin with #.
+        /// Read further TESTS from this file, one on each line; # starts a comment.
         [path] #[arg(long, value_name = "FILE", help_heading = "Test selection")]
         pub test_list: Option<PathBuf>,
 

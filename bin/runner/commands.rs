@@ -124,6 +124,7 @@ pub fn peers_command() -> Command {
 /// The command line of `runner verify`: that of a run. Its help shows only the options that choose builds and tests.
 pub fn verify_command() -> Command {
     const SHOWN: [&str; 2] = ["Test selection", "Tree and engine"];
+    const HIDDEN: [&str; 4] = ["exclude", "filter", "untrusted_tree", "list_timeout"];
     Cli::command()
         .name("runner verify")
         .bin_name("runner verify")
@@ -131,12 +132,13 @@ pub fn verify_command() -> Command {
         .about("Compares the tests that would run with those of the tree's own runner")
         .after_help(
             "For V8 from 9.8 on (tools/run-tests.py) and Node.js (tools/test.py), with the python3 in PATH. No test runs.\n\
-             Names, variants, arguments, environment, time limits and expected outcomes are compared. Other options of a run\n\
-             can be given too, such as --extra-flags. The tree's runner has an hour, unless --list-timeout is given.\n\n\
+             Compared are names, variants, arguments, environment, time limits and expected outcomes; the code that judges\n\
+             output is not. Other options of a run can be given too, such as --gc-stress or --node-args.\n\
+             The tree's runner has an hour, or the time of --list-timeout.\n\n\
              Exit codes:\n  0  the runners agree, apart from intended differences\n  1  they do not\n  \
-             2  an invalid option, or no tree\n  5  the tree's runner could not be asked",
+             2  an invalid option, or no tree\n  5  the tree cannot be read, or its runner could not be asked",
         )
-        .mut_args(|arg| shown_under(arg, &SHOWN))
+        .mut_args(|arg| if HIDDEN.contains(&arg.get_id().as_str()) { arg.hide(true) } else { shown_under(arg, &SHOWN) })
 }
 
 /// Hides an option unless it has one of these headings.

@@ -245,7 +245,7 @@ options! {
         [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = "Output")]
         pub quiet: bool,
 
-        /// Do not turn --quiet on where V8's own runner does: for coding agents, in V8 15.6 and later.
+        /// Print the usual output even if a variable is set at which V8's own runner turns quiet (V8 15.6).
         [harmless, clears "quiet"] #[arg(long, help_heading = "Output")]
         pub no_quiet: bool,
 
@@ -527,7 +527,7 @@ pub enum Progress {
     Actions,
     /// Plain, with --check-deopts.
     Deopts,
-    /// Only failures.
+    /// No progress; see also --quiet.
     None,
 }
 

@@ -141,10 +141,13 @@ fn only_the_suites_of_selected_tests_are_read() {
 
 #[test]
 fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
-    let tree = Fixture::of_version(
-        (16, 1),
-        &[("a", "exit 1"), ("b", "exit 0"), ("c", "exit 1"), ("d", "exit 0"), ("e", "exit 1")],
-    );
+    let Some(tree) = newest::with_python() else { return };
+    tree.file("include/v8-version.h", "#define V8_MAJOR_VERSION 16\n#define V8_MINOR_VERSION 1\n");
+    for (name, script) in
+        [("a", "exit 1"), ("b", "exit 0"), ("c", "exit 1"), ("d", "exit 0"), ("e", "exit 1")]
+    {
+        tree.test(name, script);
+    }
     tree.status(
         "[\n['has_new_thing', {'a': [FAIL], 'b': [FAIL]}],\n['has_new_thing or True', {'c': [FAIL]}],\n\
          ['has_new_thing and is_new', {'d': [SKIP]}],\n['has_new_thing and mode == debug', {'e': [SKIP]}],\n]",
@@ -174,6 +177,7 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
         assert_eq!(of(expected), None, "{expected}: {all}");
     }
     tree.file("include/v8-version.h", "#define V8_MAJOR_VERSION 13\n#define V8_MINOR_VERSION 8\n");
+    tree.file(newest::VARIANTS, "");
     ends(&tree.run(&[]), 5, &["mjsunit.status:2", "unknown name 'has_new_thing'"]);
 }
 

@@ -66,7 +66,6 @@ fn status_files_get_the_variables_that_the_runner_has() {
 fn flags_switch_the_check_for_contradictions_off_as_the_runner_says() {
     let ignore = "--flag-processing-mode=ignore-contradictions";
     for (flags, file, code) in [
-        ("--a=1 --no-a=1", VARIANTS, "if '=' in flag: pass"),
         ("--a --no-a --fuzzing", TESTCASE, "if '--fuzzing' in flags: pass"),
         (&format!("{ignore} --a --no-a"), TESTCASE, &format!("'{ignore}'")),
         ("--no-abort-on-contradictory-flags --a --no-a", TESTCASE, "'--no-abort-on-contradictory-flags'"),
@@ -76,6 +75,24 @@ fn flags_switch_the_check_for_contradictions_off_as_the_runner_says() {
         tree.test("plain", &format!("# // Flags: {flags}"));
         decides(&tree, "mjsunit/plain", (file, code), [1, 0]);
     }
+}
+
+#[test]
+fn a_rule_whose_code_is_not_found_is_assumed_to_be_the_new_one_and_doubted() {
+    let Some(tree) = with_python() else { return };
+    tree.test("plain", "// Flags: --a=1 --no-a=1");
+    let plain = || {
+        let test = listed(&tree, &["mjsunit/plain"]);
+        (test["expected"][0].clone(), test["doubt"].as_str().unwrap_or_default().to_owned())
+    };
+    assert_eq!(plain(), (json!("FAIL"), String::new()));
+    replace(&tree, TESTCASE, "def negate_flag", "def renamed");
+    let doubt = format!("{VARIANTS}: cannot find the code `'=' in flag`; assuming its rule, as in V8 15.6.");
+    assert_eq!(plain(), (json!("PASS"), doubt));
+    add_code(&tree, VARIANTS, "if '=' in flag: pass");
+    assert_eq!(plain(), (json!("PASS"), String::new()));
+    fs::remove_dir_all(tree.path("tools")).unwrap();
+    assert!(plain().1.starts_with("there is no tools/testrunner; using the variants and flags of V8 13.8"));
 }
 
 #[test]
@@ -110,7 +127,9 @@ fn expected_output_is_compared_as_the_runner_does() {
     tree.file("test/inspector/i-expected.txt", "hello\n");
     decides(&tree, "inspector/i", (lines, "line.startswith('Warning: unknown flag')"), [1, 0]);
     suite(&tree, "inspector/i", "printf '==\\nhello\\n==\\nwrong\\n==\\n'");
-    decides(&tree, "inspector/i", (lines, "if a:\n          return True\n    return False"), [0, 1]);
+    ends(&tree.run(&[AS_TEXT, "inspector/i"]), 0, &[]);
+    replace(&tree, lines, "      return False", "\n    return False");
+    ends(&tree.run(&[AS_TEXT, "inspector/i"]), 1, &["wrong"]);
 }
 
 #[test]

@@ -44,14 +44,16 @@ fn any_code_may_compute_the_tables() {
                 INCOMPATIBLE_FLAGS_PER_VARIANT['late'] = {'--all'}\nALL_VARIANTS = sorted(ALL_VARIANT_FLAGS)";
     append(&tree, VARIANTS, code);
     append(&tree, STANDARD_RUNNER, "VARIANT_ALIASES['dev'] += list(('stress', 'late'))");
+    let mode = "type('Mode', (), dict(label='release', flags=['--mode'], timeout_scalefactor=2))";
+    append(&tree, BASE_RUNNER, &format!("RELEASE_MODE = {mode}"));
     append(&tree, BASE_RUNNER, "TEST_MAP['mine'] = ['mjsunit/' + 'plain'.lower()]");
     append(&tree, "tools/testrunner/build_config.py", "SCALE_FACTOR['i18n'] = 1 + 0.5");
     let names = tree.run(&["--list", "mine"]);
     assert_eq!(names.all().matches("warning").count(), 0, "{}", names.all());
     assert_eq!(names.stdout(), "mjsunit/plain (default)\nmjsunit/plain (late)\nmjsunit/plain (stress)\n");
     let late = listed(&tree, &["--variants=late", "--gc-stress", "mine"]);
-    assert_eq!(late["argv"].as_array().unwrap()[6..], ["--gc-interval=7", "--late", "--all"]);
-    assert_eq!((&late["expected"], &late["timeout"]), (&json!(["FAIL"]), &json!(90.0)));
+    assert_eq!(late["argv"].as_array().unwrap()[5..], ["--mode", "--gc-interval=7", "--late", "--all"]);
+    assert_eq!((&late["expected"], &late["timeout"]), (&json!(["FAIL"]), &json!(180.0)));
 }
 
 #[test]
@@ -146,7 +148,7 @@ fn a_table_of_flags_that_cannot_be_had_makes_all_results_doubtful() {
 fn a_table_that_decides_which_tests_run_is_never_guessed() {
     let Some(tree) = with_python() else { return };
     append(&tree, BASE_RUNNER, "for more in ['webkit']:\n  TEST_MAP['default'].append(more)");
-    ends(&tree.run(&["--untrusted-tree"]), 5, &["cannot tell which tests to run", "base_runner.py:6:3"]);
+    ends(&tree.run(&["--untrusted-tree"]), 5, &["cannot tell which tests to run", "base_runner.py:12:3"]);
     append(&tree, VARIANTS, "ALL_VARIANT_FLAGS = {'default': object()}");
     ends(&tree.run(&[]), 5, &["variants.py: ALL_VARIANT_FLAGS should be a dictionary from variants"]);
 }

@@ -31,11 +31,25 @@ fn differences_are_grouped_by_cause() {
     tree.test("skipped", "");
     tree.test("below/deep", "");
     tree.status("[[ALWAYS, {'skipped': [SKIP], 'plain': [FAIL]}]]");
-    replace(&tree, TESTCASE, "['--test', harness", "['--test', '--new', harness");
+    replace(&tree, TESTCASE, "['--test']", "['--test', '--new']");
     replace(&tree, TESTCASE, "env={}, timeout=", "env={'NEW': '1'}, timeout=2 * ");
     let ran = verify(&tree, &["--random-seed=1", "mjsunit"]);
     ends(&ran, 1, &[]);
     assert_snapshot!(ran.stdout().replace(tree.root().to_str().unwrap(), "/v8"));
+}
+
+#[test]
+fn a_judge_of_another_kind_is_a_difference_and_one_that_cannot_be_made_is_named() {
+    let Some(tree) = with_python() else { return };
+    let judge = "output_proc = types.SimpleNamespace(negative=True, _expected_filename='a.txt')";
+    replace(&tree, TESTCASE, "output_proc = None", judge);
+    ends(
+        &verify(&tree, &["mjsunit"]),
+        1,
+        &["2 tests: another expected file", "2 tests: another inverted outcome"],
+    );
+    replace(&tree, TESTCASE, judge, "output_proc = property(lambda: None)");
+    ends(&verify(&tree, &["mjsunit"]), 0, &["Not compared: the judges of 2 tests"]);
 }
 
 #[test]
@@ -44,7 +58,11 @@ fn an_intended_difference_is_named_and_hides_no_other() {
     replace(&tree, "out/v8_build_config.json", "\"msan\": false", "\"msan\": true");
     let symbolizer = "external_symbolizer_path=' + os.getcwd() + '/third_party/none";
     replace(&tree, TESTCASE, "env={}", &format!("env={{'MSAN_OPTIONS': '{symbolizer}'}}"));
-    ends(&verify(&tree, &["mjsunit"]), 0, &["Intended, in 2 tests: sanitizers get", "2 tests: the same"]);
+    ends(
+        &verify(&tree, &["mjsunit"]),
+        0,
+        &["Intended difference in 2 tests: sanitizers get", "2 tests: the same"],
+    );
     replace(&tree, TESTCASE, "/none", "/none:halt=1");
     ends(&verify(&tree, &["mjsunit"]), 1, &["2 tests: another value of MSAN_OPTIONS"]);
 }
@@ -52,7 +70,7 @@ fn an_intended_difference_is_named_and_hides_no_other() {
 #[test]
 fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
     let Some(tree) = with_python() else { return };
-    ends(&verify(&tree, &["--untrusted-tree", "mjsunit"]), 5, &["--untrusted-tree refuses to run python3"]);
+    ends(&verify(&tree, &["--untrusted-tree", "mjsunit"]), 5, &["--untrusted-tree forbids"]);
     ends(&verify(&tree, &["--exclude=mjsunit/plain"]), 2, &["verify does not take --exclude"]);
     // The tests before the failure must not pass for all.
     replace(&tree, STANDARD_RUNNER, "execution.run()", "raise OSError('half way')");

@@ -25,13 +25,20 @@ class Case:
     RunProcess(None, 120, args=args, env=env, stdin=None, preexec_fn=None)
 
 
+class Configuration:
+  ClassifyTests = None
+
+
 def Main():
   parser = argparse.ArgumentParser()
-  for name in 'test-root mode flaky-tests skip-tests shell'.split():
+  for name in 'test-root mode flaky-tests skip-tests shell type'.split():
     parser.add_argument('--' + name)
   parser.add_argument('--node-args', action='append', default=[])
   parser.add_argument('tests', nargs='*', default=['*/'])
   options = parser.parse_args(sys.argv[1:])
+  if options.type:
+    print('There is no such type.')
+    return 1
   starts = [os.path.join(options.test_root, test.replace('test/', '')) for test in options.tests]
   files = [file for start in starts for file in glob.glob(start) + glob.glob(start + '/*')]
   RunTestCases([Case(file, options) for file in files if file.endswith('js')], None, 1, options.flaky_tests)

@@ -19,10 +19,15 @@ fn verify_compares_with_test_py() {
     ]);
     tree.file("tools/test.py", include_str!("test.py"));
     let verify = |args: &[&str]| tree.subcommand(&[&["verify"], args].concat());
-    let same = ["Intended, in 3 tests: NODE_TEST_DIR is always set", "3 tests: the same as tools/test.py"];
+    let same = [
+        "Intended difference in 3 tests: runner always sets NODE_TEST_DIR",
+        "3 tests: the same as tools/test.py",
+    ];
     ended(&verify(&["--node-args=--more"]), 0, &same);
     let twice = ["a test that is listed twice runs once", "1 test: the same"];
     ended(&verify(&["sequential", "test/sequential/test-b.js"]), 0, &twice);
+
+    ended(&verify(&["--type=unheard-of"]), 5, &["cannot ask tools/test.py", "There is no such type."]);
 
     tree.file("test/parallel/parallel.status", "prefix parallel\ntest-a: FAIL\n");
     let differs = ["2 tests: FAIL is expected instead of PASS", "2 of 3 tests: different from tools/test.py"];

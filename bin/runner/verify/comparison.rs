@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flotilla_messages::Cases;
 use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Products, Tree};
 
-use super::difference::{Conditions, TestDifference};
+use super::difference::{Conditions, EXPECTED_FILE, TestDifference};
 use super::intended::intention;
 use crate::report::Console;
 
@@ -66,6 +66,7 @@ impl Comparison<'_> {
         }
         for own in listing.tests() {
             let own = own?;
+            self.findings.unjudged += u64::from(!own.facts.contains_key(EXPECTED_FILE));
             let key = (own.name.clone(), own.variant.clone());
             // A test that is skipped before it gets variants is listed without one.
             let key = if ours.contains_key(&key) { key } else { (key.0, String::new()) };
@@ -141,6 +142,8 @@ struct Findings {
     tests: u64,
     /// The number of those with a difference that is not intended.
     different: u64,
+    /// The number of tests for which the tree's runner has no judge.
+    unjudged: u64,
     causes: BTreeMap<String, CauseGroup>,
     /// The number of tests with each intended difference.
     intended: BTreeMap<&'static str, u64>,
@@ -174,8 +177,14 @@ impl Findings {
         for (suite, reason) in &listing.left_out {
             lines.push(format!("Not compared: {suite}, because {reason}"));
         }
+        if self.unjudged > 0 {
+            lines.push(format!(
+                "Not compared: the judges of {}, because {runner} fails to make them",
+                tests(self.unjudged)
+            ));
+        }
         for (intention, count) in &self.intended {
-            lines.push(format!("Intended, in {}: {intention}", tests(*count)));
+            lines.push(format!("Intended difference in {}: {intention}", tests(*count)));
         }
         lines.push(match self.different {
             0 => format!("{}: the same as {runner}", tests(self.tests)),

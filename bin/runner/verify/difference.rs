@@ -14,6 +14,10 @@ use crate::runner::environment;
 const SUPPLIED: &str = "supplied";
 /// The fact that holds the expected outcomes.
 pub const OUTCOMES: &str = "expected outcomes";
+/// The fact that holds the file which the output is compared with. Every test whose judge is known has this fact.
+pub const EXPECTED_FILE: &str = "expected file";
+/// The fact that holds the time limit in seconds.
+const TIME_LIMIT: &str = "time limit";
 
 /// One way in which a test differs.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,15 +43,7 @@ impl TestDifference {
             Self::OnlyOurs => "run only by runner".into(),
             Self::OnlyTheirs(_) => "not run by runner".into(),
             Self::Repeated => "run only once by runner".into(),
-            Self::Arguments { ours, theirs } => {
-                // Files differ from test to test, and so do not tell causes apart.
-                let words = without(ours, theirs).into_iter().chain(without(theirs, ours));
-                let flags: BTreeSet<&str> = words.filter(|word| word.starts_with('-')).collect();
-                if flags.is_empty() {
-                    return "other programs or files, or another order of arguments".into();
-                }
-                format!("other arguments ({})", Vec::from_iter(flags).join(" "))
-            }
+            Self::Arguments { ours, theirs } => cause_of_arguments(ours, theirs),
             Self::Variable { name, .. } => format!("another value of {name}"),
             Self::Fact { name, ours, theirs } if name == OUTCOMES => {
                 format!("{} is expected instead of {}", shown(ours), shown(theirs))
@@ -67,9 +63,28 @@ impl TestDifference {
             Self::Variable { ours, theirs, .. } => {
                 [ours, theirs].map(|value| value.clone().unwrap_or_else(|| "not set".into()))
             }
+            Self::Fact { name, ours, theirs } if name == TIME_LIMIT => {
+                [ours, theirs].map(|it| format!("{it} s"))
+            }
             Self::Fact { ours, theirs, .. } => [shown(ours), shown(theirs)],
         }
     }
+}
+
+fn cause_of_arguments(ours: &[String], theirs: &[String]) -> String {
+    let mut causes = Vec::new();
+    for (verb, words) in [("adds", without(ours, theirs)), ("lacks", without(theirs, ours))] {
+        // Files differ from test to test, so their names would make a cause of each test.
+        let words: BTreeSet<&str> =
+            words.into_iter().map(|word| if word.starts_with('-') { word } else { "FILE" }).collect();
+        if !words.is_empty() {
+            causes.push(format!("{verb} {}", Vec::from_iter(words).join(" ")));
+        }
+    }
+    if causes.is_empty() {
+        return "another order of arguments".into();
+    }
+    format!("runner's command {}", causes.join(" and "))
 }
 
 /// Returns the words that remain if each of `others` takes an equal one away.
@@ -160,27 +175,30 @@ impl<'a> Conditions<'a> {
             case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect();
         outcomes.sort_unstable();
         let mut facts = vec![
-            ("time limit", json!(case.timeout.as_secs_f64())),
+            (TIME_LIMIT, json!(case.timeout.as_secs_f64())),
             (OUTCOMES, json!(outcomes)),
             ("mark SLOW", json!(case.slow)),
             ("mark HEAVY", json!(case.heavy)),
             ("mark FLAKY", json!(case.marked_flaky.is_some())),
             ("serial execution", json!(case.serial)),
         ];
-        if let Some(file) = &case.expected_file {
-            facts.push(("expected file", json!(text(file.resolve(self.root)))));
-        }
+        let mut is_inverted = false;
         match &case.judge {
+            // V8's runner replaces the judges of a predictable build only when their tests start.
+            Judge::Allocations { .. } => return facts,
             Judge::Template { fails, .. } => facts.push(("expected exit with an error", json!(fails))),
             Judge::FileCheck { fails, .. } => facts.push(("expected exit with an error", json!(fails))),
-            Judge::Exception { expected, negative, must_complete } => facts.extend([
-                ("expected exception", json!(expected)),
-                ("inverted outcome", json!(negative)),
-                ("expected report of completion", json!(must_complete)),
-            ]),
-            Judge::Node(judge) => facts.push(("inverted outcome", json!(judge.negative))),
+            Judge::Exception { expected, negative, must_complete } => {
+                is_inverted = *negative;
+                facts.push(("expected exception", json!(expected)));
+                facts.push(("expected report of completion", json!(must_complete)));
+            }
+            Judge::Node(judge) => is_inverted = judge.negative,
             _ => {}
         }
+        let expected_file = case.expected_file.as_ref().map(|file| text(file.resolve(self.root)));
+        facts.push((EXPECTED_FILE, json!(expected_file)));
+        facts.push(("inverted outcome", json!(is_inverted)));
         if let Some(process) = &case.process {
             facts.extend([
                 ("terminal", json!(matches!(process.streams, Streams::Terminal { .. }))),

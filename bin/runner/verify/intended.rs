@@ -29,7 +29,7 @@ pub fn intention(
         TestDifference::OnlyTheirs(reason) if is_root_rule(reason) => Some(ROOT_STATUS),
         TestDifference::Arguments { ours, theirs } => of_command(ours, theirs, options),
         TestDifference::Variable { name: variable, ours, theirs } => match variable.as_str() {
-            "NODE_TEST_DIR" => Some("NODE_TEST_DIR is always set"),
+            "NODE_TEST_DIR" => Some("runner always sets NODE_TEST_DIR"),
             "LC_ALL" if theirs.is_none() && !name.starts_with("intl/") => Some("only intl tests lose LC_ALL"),
             variable if SANITIZER_OPTIONS.contains(&variable) => {
                 let is_adapted = words(ours.as_deref()?) == adapted(variable, theirs.as_deref()?, conditions);

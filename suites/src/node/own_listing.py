@@ -76,7 +76,16 @@ def list_tests(cases, _progress, _jobs, flaky_tests, *_):
   return {'allPassed': True, 'failed': []}
 
 
+def classify_tests(*args):
+  classified.append(True)
+  return classify(*args)
+
+
+classified = []
+classify = test.Configuration.ClassifyTests
+test.Configuration.ClassifyTests = classify_tests
 test.RunTestCases = list_tests
 sys.argv = [RUNNER] + sys.argv[2:]
-# Main raises an exception if it fails. Its result is 1 if no test would run, which is an answer too.
-test.Main()
+# The result is also 1 if no test would run. That is an answer, unless the runner has not got as far as the tests.
+code = test.Main()
+sys.exit(0 if classified else code)

@@ -89,7 +89,7 @@ pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
         Some(Version::new(numbers.next()?.ok()?, numbers.next()?.ok()?))
     };
     let version = version(root).and_then(numbers);
-    let detected = Detected { dialect: DIALECT, version, newer: false, assumed: false };
+    let detected = Detected { dialect: DIALECT, version, newer: false, assumed: false, doubts: Vec::new() };
     let dirs = build_dirs(options);
     let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
     let built = dirs.iter().find(|(dir, _)| dir.join(NODE).exists());

@@ -44,9 +44,9 @@ impl Tree {
         let variables = variables(&run.options, &run.build, &run.tables, &run.detected, &run.extra_flags)?;
         let (test_root, kinds) = (run.test_root(), kinds(&run));
         let mut notes = Notes::of_run(&run, &kinds);
-        let missing_keys = missing_keys(&run.build, &run.tables, &variables, &run.detected)?;
-        let doubt = doubt_from(&[run.tables.problems.doubts.as_slice(), &missing_keys].concat());
-        notes.not_understood.extend(missing_keys);
+        notes.not_understood.extend(missing_keys(&run.build, &run.tables, &variables, &run.detected)?);
+        // What was not understood so far may concern any suite.
+        let doubt = doubt_from(&notes.not_understood);
 
         let among = SelectionContext { run: &run, test_root: &test_root, kinds: &kinds };
         let Selected { selectors, suites: mut chosen, directories, known, exclusions, unsupported } =
@@ -133,7 +133,10 @@ impl Notes {
             warnings.push(format!("ignored, because the build has a v8_build_config.json: {names}"));
         }
         warnings.extend(run.tables.problems.noise.clone());
-        Self { warnings, not_understood: run.tables.problems.doubts.clone() }
+        Self {
+            warnings,
+            not_understood: [run.tables.problems.doubts.as_slice(), &run.detected.doubts].concat(),
+        }
     }
 
     /// Adds messages about suites that groups name but that no kind recognizes.

@@ -52,7 +52,7 @@ impl TreeFacts {
         }
         let build = Build::read(options, &detected.dialect, detected.newer)?;
         let tables = if detected.newer && has_runner {
-            newer_tables::read(options, &detected.dialect)
+            newer_tables::read(options, &detected.dialect, build.mode)
         } else {
             Tables::read(root, &detected.dialect, options.framework)?
         };

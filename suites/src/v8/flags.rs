@@ -71,7 +71,7 @@ pub fn extra_flags(
 pub fn base_timeout(options: &Options, build: &Build, tables: &Tables, dialect: &Dialect) -> f64 {
     let timeouts = &dialect.timeouts;
     let mut seconds = options.timeout.map_or(timeouts.default, f64::from) * timeouts.always;
-    seconds *= build.mode.patience(timeouts.debug);
+    seconds *= tables.mode_factor.unwrap_or(build.mode.patience(timeouts.debug));
     if tables.slow_archs.contains(&build.arch) {
         seconds *= timeouts.slow_arch;
     }

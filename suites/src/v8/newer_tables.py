@@ -44,9 +44,14 @@ modules = {
     'tools/testrunner/%s.py' % module.replace('.', '/'): names_in(module)
     for module in ['local.variants', 'standard_runner', 'base_runner', 'build_config']
 }
+modes = {
+    mode.label: {'flags': mode.flags, 'factor': mode.timeout_scalefactor}
+    for name, mode in names_in('base_runner').items() if name in ('RELEASE_MODE', 'TRY_RELEASE_MODE')
+}
 factors = names_in('build_config').get('SCALE_FACTOR')
 print('\nflotilla: ' + json.dumps({
     'status_words': status_words(names_in('local.statusfile')),
     'modules': {file: constants(names) for file, names in modules.items()},
+    'modes': modes,
     'factors': list(factors.items()) if isinstance(factors, dict) else None,
 }))

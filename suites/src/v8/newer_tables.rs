@@ -10,6 +10,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::dialect::Dialect;
+use super::mode::Mode;
 use super::runner_source::{self, StatusWords};
 use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS, Variant};
 use super::tables::{
@@ -35,13 +36,23 @@ const FILES: [&str; 4] = [VARIANTS_FILE, STANDARD_RUNNER, BASE_RUNNER, BUILD_CON
 struct Evaluated {
     /// The constants of each of [`FILES`], by name.
     modules: BTreeMap<String, BTreeMap<String, ModuleValue>>,
+    /// The modes that are constants, by their labels. That of debug builds is made by code.
+    modes: BTreeMap<String, ModeConfig>,
     factors: Option<Vec<(String, f64)>>,
     status_words: Option<StatusWords>,
 }
 
+/// What a mode of builds adds to each test.
+#[derive(Deserialize)]
+struct ModeConfig {
+    flags: Vec<String>,
+    /// The factor of time limits.
+    factor: f64,
+}
+
 /// Returns the tables of the tree. What goes wrong is in [`Tables::problems`], so that commands which need no table work
 /// in any tree.
-pub fn read(options: &Options, dialect: &Dialect) -> Tables {
+pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
     let root = &options.root;
     let mut reader = TableReader::open(options);
     let variants = reader.variants();
@@ -56,7 +67,6 @@ pub fn read(options: &Options, dialect: &Dialect) -> Tables {
         per_build: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE", &LISTS),
         per_extra_flag: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &LISTS),
         runner_flags: reader.runner_flags(options.framework.as_str()),
-        release_flags: reader.or_empty(BASE_RUNNER, "RELEASE_FLAGS", &STRINGS),
         // The flags of debug builds are in code since V8 11.1.
         debug_flags: owned(dialect.debug_flags),
         slow_archs: reader.or_empty(BUILD_CONFIG, "SLOW_ARCHS", &STRINGS),
@@ -64,6 +74,13 @@ pub fn read(options: &Options, dialect: &Dialect) -> Tables {
         false_variables: runner_source::false_variables(root),
         ..Tables::default()
     };
+    match reader.modes.remove(mode.label()) {
+        Some(ModeConfig { flags, factor }) => {
+            tables.release_flags = flags;
+            tables.mode_factor = Some(factor);
+        }
+        None => tables.release_flags = reader.or_empty(BASE_RUNNER, "RELEASE_FLAGS", &STRINGS),
+    }
     if options.gc_stress {
         tables.gc_stress_flags = reader.or_empty(STANDARD_RUNNER, "GC_STRESS_FLAGS", &STRINGS);
     }
@@ -105,6 +122,7 @@ impl TableProblems {
 struct TableReader {
     /// The modules by their files.
     modules: BTreeMap<String, Module>,
+    modes: BTreeMap<String, ModeConfig>,
     factors: Option<Vec<(String, f64)>>,
     status_words: Option<StatusWords>,
     problems: TableProblems,
@@ -120,10 +138,10 @@ impl TableReader {
 
     fn from_python(options: &Options) -> Result<Self, ListError> {
         let output = SCRIPT.run(Vec::new(), &options.listings)?;
-        let Evaluated { modules, factors, status_words } =
+        let Evaluated { modules, modes, factors, status_words } =
             output.values().next().ok_or(ListError::Silent)??;
         let modules = modules.into_iter().map(|(file, values)| (file, values.into())).collect();
-        let mut reader = Self { modules, factors, status_words, ..Self::default() };
+        let mut reader = Self { modules, modes, factors, status_words, ..Self::default() };
         reader.problems.noise = output
             .other_line()
             .map(|line| format!("python3 printed more than the tables of tools/testrunner; ignored: {line}"));
@@ -138,7 +156,7 @@ impl TableReader {
             ..Self::default()
         };
         reader.problems.add(format!(
-            "{VARIANTS_FILE} and the other tables were read without Python, and may be incomplete\n    \
+            "{VARIANTS_FILE} and the other tables were read without Python, so variants, flags and expectations may be wrong\n    \
              python3 did not evaluate them: {reason}"
         ));
         for file in FILES {

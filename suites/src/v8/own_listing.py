@@ -38,8 +38,8 @@ JUDGE = {
     'expect_d8_fails': 'expected exit with an error',
     '_expected_exception': 'expected exception',
     '_async': 'expected report of completion',
-    '_expected_filename': 'expected file',
 }
+EXPECTED_FILES = ['_expected_filename', '_expected_path', '_js_file']
 
 
 def word(value):
@@ -48,13 +48,15 @@ def word(value):
 
 
 def judge_facts(test):
-  # Without the judge, everything else about a test can still be compared.
+  # A suite and a runner of different versions may not fit. Everything else about a test can still be compared.
   try:
     judge = test.output_proc
   except TypeError:
     return {}
-  found = {words: getattr(judge, name) for name, words in JUDGE.items() if hasattr(judge, name)}
-  return {words: word(value) if isinstance(value, os.PathLike) else value for words, value in found.items()}
+  facts = {words: getattr(judge, name) for name, words in JUDGE.items() if hasattr(judge, name)}
+  files = [getattr(judge, name) for name in EXPECTED_FILES if hasattr(judge, name)]
+  facts['expected file'] = word(files[0]) if files else None
+  return facts
 
 
 def describe(test, context):

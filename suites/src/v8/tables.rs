@@ -41,6 +41,8 @@ pub struct Tables {
     pub debug_flags: Vec<String>,
     /// Flags of release builds.
     pub release_flags: Vec<String>,
+    /// The factor of time limits in the build's mode, if Python has evaluated it.
+    pub mode_factor: Option<f64>,
     /// Architectures whose tests get more time.
     pub slow_archs: Vec<String>,
     /// Factors of time limits, by the status variable that is true for a build.

@@ -36,7 +36,7 @@ fn a_tree_newer_than_what_is_known_hides_nothing() {
         all.filter(|case| case.name.name == name).find_map(|case| case.expectation.doubt)
     };
     assert!(doubt("a").unwrap().contains("mjsunit.status:2"));
-    assert_eq!(doubt("b"), None, "asan is false, whatever has_new_thing is");
+    assert!(!doubt("b").unwrap().contains("mjsunit.status"), "asan is false, whatever has_new_thing is");
     assert_eq!(refused(&tree_of((13, 8), &[], &files), &["mjsunit"]).exit_code(), 5);
 }
 
@@ -52,9 +52,10 @@ fn a_table_of_a_suite_that_is_not_understood_makes_that_suite_doubtful() {
     let root = tree_of((14, 1), &[], &files);
     let tree = open(&root, &["mjsunit", "message"]);
     let problem = "test/message/testcfg.py:1:23: calls are not supported";
-    assert!(tree.warnings()[0].starts_with(problem), "{:?}", tree.warnings());
+    assert!(tree.warnings().iter().any(|warning| warning.starts_with(problem)), "{:?}", tree.warnings());
     let doubts: Vec<_> = tree.entries().map(|entry| tree.case(entry.id).unwrap().expectation.doubt).collect();
-    assert_eq!(doubts, [None, Some(format!("{problem}."))]);
+    assert_eq!(doubts[1], Some(format!("{problem}.")));
+    assert_ne!(doubts[0], doubts[1]);
 }
 
 #[test]

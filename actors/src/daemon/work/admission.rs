@@ -151,6 +151,10 @@ fn is_passed_on(name: &str) -> bool {
         "DBUS_SESSION_BUS_ADDRESS",
     ];
     const FAMILIES: [&str; 3] = ["LD_", "DYLD_", "FLOTILLA_"];
+    // This variable only decides when symbols are bound. V8's builds with `sandbox_hardware_support` need it.
+    if name == "LD_BIND_NOW" {
+        return true;
+    }
     let sound = !name.is_empty() && !name.contains(['=', '\0']);
     sound && !OWN.contains(&name) && !FAMILIES.iter().any(|family| name.starts_with(family))
 }
@@ -362,5 +366,11 @@ pub(super) mod tests {
         assert_eq!((get("HOME"), get("TMPDIR"), get("SLOW")), (Some("/t"), Some("/t"), Some("4")));
         assert_eq!((get("LD_PRELOAD"), get("FLOTILLA_RUN")), (None, None));
         assert_eq!(get("LD_LIBRARY_PATH"), Some("/w/lib"));
+    }
+
+    /// Regression: no test of a V8 with `sandbox_hardware_support` could run on a peer.
+    #[test]
+    fn a_client_may_have_symbols_bound_at_once() {
+        assert!(is_passed_on("LD_BIND_NOW") && !is_passed_on("LD_BIND_NOT"));
     }
 }

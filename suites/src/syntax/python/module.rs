@@ -1,6 +1,6 @@
 //! Reads the literal assignments of a Python module: `variants.py`, the tables of runners, test262's FEATURE_FLAGS.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::Deserialize;
@@ -85,6 +85,8 @@ impl Module {
         // True if the last top-level statement opened a block that runs where it stands, as `if` does and `def` does
         // not.
         let mut in_block = false;
+        // Each name with the names that its value was made of.
+        let mut parts: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         let read = each_line(text, |statement| {
             let [Spanned { token: Token::Name(name), at }, rest @ ..] = statement else { return };
             let top_level = *at == 0 || text.as_bytes().get(*at - 1) == Some(&b'\n');
@@ -99,6 +101,17 @@ impl Module {
             if !known && !begins {
                 return;
             }
+            if !begins {
+                // Python shares a list with the values that it is a part of, whereas this reader has copied it.
+                for (whole, _) in parts.iter().filter(|(whole, of)| *whole != name && of.contains(name)) {
+                    let problem =
+                        Problem::new(*at, format!("'{name}' is changed, and is a part of '{whole}'"));
+                    module.unread.insert((*whole).into(), problem.located(file, text));
+                }
+            }
+            let mut used: BTreeSet<&str> = names(rest).collect();
+            used.extend(names(rest).filter_map(|part| parts.get(part)).flatten());
+            parts.entry(name).or_default().extend(used);
             let value = match top_level {
                 true => module.changed(name, &change, *at, &mut budget),
                 false => {
@@ -126,10 +139,7 @@ impl Module {
 
     /// Returns why the value of a name among these tokens is unknown, if one is.
     fn first_unread(&self, tokens: &[Spanned<'_>]) -> Option<&Diagnostic> {
-        tokens.iter().find_map(|spanned| match spanned.token {
-            Token::Name(name) => self.unread.get(name),
-            _ => None,
-        })
+        names(tokens).find_map(|name| self.unread.get(name))
     }
 
     /// Returns the value of a name after a statement that changes it.
@@ -242,6 +252,14 @@ impl Module {
     fn all(&self, items: &[Expr], budget: &mut usize) -> Result<Vec<ModuleValue>, Problem> {
         items.iter().map(|item| self.value(item, budget)).collect()
     }
+}
+
+/// Returns the names among these tokens.
+fn names<'a>(tokens: &[Spanned<'a>]) -> impl Iterator<Item = &'a str> {
+    tokens.iter().filter_map(|spanned| match spanned.token {
+        Token::Name(name) => Some(name),
+        _ => None,
+    })
 }
 
 /// Statements whose blocks run where they stand.
@@ -445,6 +463,13 @@ mod tests {
         let module = module("A = ['a']\nfor b in c:\n  A.append(b)\nB = A + ['b']\nC = []\nC += B\n");
         assert_eq!(module.get("C").unwrap_err().line, 3);
         assert_eq!(module.approximate("C").unwrap().strings().unwrap(), ["a", "b"]);
+    }
+
+    #[test]
+    fn a_value_is_unknown_once_a_part_of_it_has_changed() {
+        let module = module("A = ['a']\nB = {'b': A}\nC = [B]\nA += ['c']\nD = [A]\n");
+        assert_eq!(module.get("C").unwrap_err().line, 4);
+        assert!(module.get("B").is_err() && module.get("A").is_ok() && module.get("D").is_ok());
     }
 
     #[test]

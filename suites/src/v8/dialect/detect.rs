@@ -12,7 +12,7 @@ use super::{Dialect, Layout, Since, Version, classic, newer, older, recent, vers
 use crate::syntax::read::read;
 
 /// The rules for a tree, and its version if that is known.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Detected {
     /// The rules.
     pub dialect: Dialect,
@@ -23,15 +23,18 @@ pub struct Detected {
     pub newer: bool,
     /// Whether the tree does not show its version: it has neither a runner nor a version header.
     pub assumed: bool,
+    /// The rules that were not found in the runner of a newer tree, each as a message with its file.
+    pub doubts: Vec<String>,
 }
 
 impl Detected {
     fn of(dialect: &Dialect) -> Self {
-        Self { dialect: *dialect, version: None, newer: false, assumed: false }
+        Self { dialect: *dialect, version: None, newer: false, assumed: false, doubts: Vec::new() }
     }
 
     fn of_newer(root: &Path, version: Option<Version>) -> Self {
-        Self { dialect: newer::rules(root), version, newer: true, assumed: false }
+        let (dialect, doubts) = newer::rules(root);
+        Self { dialect, version, newer: true, assumed: false, doubts }
     }
 
     /// Returns a warning for a tree that is newer than all whose runners were compared.

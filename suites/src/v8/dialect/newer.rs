@@ -1,11 +1,13 @@
 //! The rules of trees after V8 13.8.
 //!
-//! Only the runners of 13.8 and of 15.6 were compared, so it is not known which version brought which change. Each rule
-//! that differs between the two is therefore looked up in the tree's own runner, by a piece of its code.
+//! Only the runners of 13.8, 15.0 and 15.6 were compared, so it is not known which version brought which change. Each rule
+//! that differs between them is therefore looked up in the tree's own runner, by a piece of its code. If the runner has
+//! neither the new code nor the old, the new rule is assumed and results are doubtful.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::recent::NEWEST;
+use super::recent::{EXPERIMENTAL, NEWEST};
 use super::{Dialect, FileCheckExit, Version};
 use crate::syntax::python::token::{Token, tokenize};
 use crate::syntax::read::read;
@@ -13,79 +15,129 @@ use crate::syntax::read::read;
 /// The newest version whose runner was compared with these rules.
 pub const NEWEST_COMPARED: Version = Version::new(15, 6);
 
-/// Returns the rules of V8 13.8 with the later changes that the tree at `root` has.
-pub fn rules(root: &Path) -> Dialect {
-    let runner = |file: &str| PythonCode::read(&root.join("tools/testrunner").join(file));
+const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
+const TEST_CASE: &str = "tools/testrunner/objects/testcase.py";
+const VARIANTS: &str = "tools/testrunner/local/variants.py";
+const LINES: &str = "tools/testrunner/outproc/base.py";
+const MESSAGE: &str = "tools/testrunner/outproc/message.py";
+const FILECHECK: &str = "tools/testrunner/outproc/filecheck.py";
+
+/// Returns the rules of V8 13.8 with the later changes that the tree at `root` has, and a message for each rule that was
+/// only assumed.
+pub fn rules(root: &Path) -> (Dialect, Vec<String>) {
     let mut rules = Dialect { name: "V8 after 13.8", ..NEWEST };
-
-    let base = runner("base_runner.py");
-    rules.corruption_api_leaks = base.has("self.build_config.memory_corruption_api");
-    if base.has("self.build_config.sandbox_hardware_support") {
-        rules.hardware_sandbox_env = &[("LD_BIND_NOW", "1"), ("GLIBC_TUNABLES", "glibc.pthread.rseq=0")];
+    let mut code = RunnerCode { root, texts: BTreeMap::new(), doubts: Vec::new() };
+    code.rules_of_builds(&mut rules);
+    code.rules_of_commands(&mut rules);
+    code.rules_of_judges(&mut rules);
+    code.rules_of_suites(&mut rules);
+    if !root.join("tools/testrunner").is_dir() {
+        let lack = format!("there is no tools/testrunner; using the variants and flags of {}", NEWEST.name);
+        return (rules, vec![lack]);
     }
-    if base.has("'all_arm64_features'") {
-        rules.flag_variables = &[
-            ("optimize_for_size", "--optimize-for-size"),
-            ("all_arm64_features", "--sim-arm64-optional-features=all"),
-        ];
-    }
-    if base.has("IsLoongArchLSXSupported") {
-        rules.build.no_simd.archs = &[];
-        rules.build.no_simd.without_lsx = true;
-    }
-
-    let case = runner("objects/testcase.py");
-    rules.relative_paths = case.has("relative_to(cwd)");
-    let contradictions = &mut rules.contradictions;
-    contradictions.values_lack_negation = runner("local/variants.py").has("'=' in flag");
-    contradictions.fuzzing_covers_all = case.has("'--fuzzing' in flags");
-    contradictions.no_abort_switch = case.has("'--no-abort-on-contradictory-flags'");
-    contradictions.processing_mode_switch = case.has("'--flag-processing-mode=ignore-contradictions'");
-    contradictions.overwriting_switch = case.has("'--allow-overwriting-for-next-flag'");
-
-    let lines = runner("outproc/base.py");
-    rules.lines_skip_unknown_flags = lines.has("startswith('Warning: unknown flag')");
-    // The change is one of indentation alone: `return False` has left the loop over the blocks.
-    rules.lines_every_block = lines.text.contains("          return True\n    return False");
-    if runner("outproc/message.py").has("startswith('V8 is running with')") {
-        rules.templates.ignored_prefixes = &["V8 is running with"];
-    }
-
-    let filecheck = runner("outproc/filecheck.py");
-    rules.filecheck.with_stderr = filecheck.has("output.stderr.encode");
-
-    // No whole tree after 13.8 could be had. These rules are from single files of V8 14 in other projects.
-    let suite = |name: &str| PythonCode::read(&root.join("test").join(name).join("testcfg.py"));
-    if filecheck.has("output.exit_code") {
-        let config = suite("filecheck");
-        rules.filecheck.exit = if config.has("expect_d8_fails=str(self.path_js).startswith('crash'))") {
-            FileCheckExit::ByName
-        } else if config.text.contains("expect_d8_fails") || config.text.contains("crash") {
-            FileCheckExit::Unknown
-        } else {
-            FileCheckExit::Zero
-        };
-    }
-    rules.test262.no_can_block = suite("test262").has("'--no-can-block'");
-    rules.seeds_fuzz_tests = suite("unittests").has("b64encode(str(self.random_seed).encode())");
-    rules
+    (rules, code.doubts)
 }
 
-/// The code of a Python file; empty if the file cannot be read.
-struct PythonCode {
-    text: String,
+/// The Python files of a tree, in which rules are looked up.
+struct RunnerCode<'a> {
+    root: &'a Path,
+    /// The files that were read. One that cannot be read is empty.
+    texts: BTreeMap<&'static str, String>,
+    doubts: Vec<String>,
 }
 
-impl PythonCode {
-    fn read(path: &Path) -> Self {
-        let bytes = read(path).unwrap_or_default();
-        Self { text: String::from_utf8_lossy(&bytes).replace("\r\n", "\n") }
+impl RunnerCode<'_> {
+    fn rules_of_builds(&mut self, rules: &mut Dialect) {
+        // These rules were added, so the function in which they stand is all there is of the old code.
+        let environment = "def _setup_env(";
+        rules.corruption_api_leaks = self.is_new(BASE_RUNNER, "memory_corruption_api", environment);
+        if self.is_new(BASE_RUNNER, "sandbox_hardware_support", environment) {
+            rules.hardware_sandbox_env = &[("LD_BIND_NOW", "1"), ("GLIBC_TUNABLES", "glibc.pthread.rseq=0")];
+        }
+        if self.has(BASE_RUNNER, "'all_arm64_features'") {
+            rules.flag_variables = &[
+                ("optimize_for_size", "--optimize-for-size"),
+                ("all_arm64_features", "--sim-arm64-optional-features=all"),
+            ];
+        }
+        if self.has(BASE_RUNNER, "IsLoongArchLSXSupported") {
+            rules.build.no_simd.archs = &[];
+            rules.build.no_simd.without_lsx = true;
+        }
     }
 
-    /// Whether the file has this piece of code. Comments, line breaks and the kind of quotes make no difference.
-    fn has(&self, piece: &str) -> bool {
+    fn rules_of_commands(&mut self, rules: &mut Dialect) {
+        rules.relative_paths =
+            self.is_new(TEST_CASE, "relative_to(cwd)", "self._get_files_params() + self.get_flags()");
+        let flags = &mut rules.contradictions;
+        // The function has moved to another file.
+        flags.values_lack_negation = !self.has(TEST_CASE, "def negate_flag(normalized_flag)")
+            && self.is_new(VARIANTS, "'=' in flag", "def negate_flag(flag): if flag.startswith(");
+        flags.fuzzing_covers_all =
+            self.is_new(TEST_CASE, "'--fuzzing' in flags", "remove_flags_after(flags, '--fuzzing')");
+        flags.no_abort_switch = self.has(TEST_CASE, "'--no-abort-on-contradictory-flags'");
+        flags.processing_mode_switch = self.has(TEST_CASE, "'--flag-processing-mode=ignore-contradictions'");
+        flags.overwriting_switch = self.has(TEST_CASE, "'--allow-overwriting-for-next-flag'");
+    }
+
+    fn rules_of_judges(&mut self, rules: &mut Dialect) {
+        rules.lines_skip_unknown_flags = self.is_new(
+            LINES,
+            "startswith('Warning: unknown flag')",
+            "'Warning: unknown flag --enable-slow-asserts.'",
+        );
+        // This change is one of indentation alone: `return False` has left the loop over the blocks.
+        let lines: Vec<&str> = self.text(LINES).lines().filter(|line| !line.trim().is_empty()).collect();
+        rules.lines_every_block =
+            !lines.windows(2).any(|two| two == ["          return True", "      return False"]);
+        if self.is_new(MESSAGE, "startswith('V8 is running with')", &format!("'{EXPERIMENTAL}'")) {
+            rules.templates.ignored_prefixes = &["V8 is running with"];
+        }
+        rules.filecheck.with_stderr =
+            self.is_new(FILECHECK, "output.stderr.encode", "input=output.stdout.encode('utf-8'),");
+    }
+
+    /// No whole tree after 13.8 could be had. These rules are from single files of V8 14 in other projects.
+    fn rules_of_suites(&mut self, rules: &mut Dialect) {
+        if self.has(FILECHECK, "output.exit_code") {
+            let config = "test/filecheck/testcfg.py";
+            rules.filecheck.exit =
+                if self.has(config, "expect_d8_fails=str(self.path_js).startswith('crash'))") {
+                    FileCheckExit::ByName
+                } else if ["expect_d8_fails", "crash"].iter().any(|word| self.text(config).contains(word)) {
+                    FileCheckExit::Unknown
+                } else {
+                    FileCheckExit::Zero
+                };
+        }
+        rules.test262.no_can_block = self.has("test/test262/testcfg.py", "'--no-can-block'");
+        rules.seeds_fuzz_tests =
+            self.has("test/unittests/testcfg.py", "b64encode(str(self.random_seed).encode())");
+    }
+
+    /// Whether a rule is the new one, by a piece of its new code and a piece of its old code.
+    fn is_new(&mut self, file: &'static str, new: &str, old: &str) -> bool {
+        if self.has(file, new) {
+            return true;
+        }
+        if self.has(file, old) {
+            return false;
+        }
+        self.doubts.push(format!(
+            "{file}: cannot find the code `{new}`; assuming its rule, as in V8 {NEWEST_COMPARED}"
+        ));
+        true
+    }
+
+    /// Whether a file has this piece of code. Comments, line breaks and the kind of quotes make no difference.
+    fn has(&mut self, file: &'static str, piece: &str) -> bool {
         let piece = tokens(piece);
-        tokens(&self.text).windows(piece.len()).any(|window| window == piece)
+        tokens(self.text(file)).windows(piece.len()).any(|window| window == piece)
+    }
+
+    fn text(&mut self, file: &'static str) -> &str {
+        let read = || String::from_utf8_lossy(&read(&self.root.join(file)).unwrap_or_default()).into_owned();
+        self.texts.entry(file).or_insert_with(read)
     }
 }
 

@@ -216,7 +216,8 @@ const V11_3: Dialect = Dialect {
     ..V11_1
 };
 
-const EXPERIMENTAL: &str =
+/// A line that d8 prints, and that the suite message ignores.
+pub const EXPERIMENTAL: &str =
     "V8 is running with experimental features enabled. Stability and security will suffer.";
 
 /// V8 11.4.

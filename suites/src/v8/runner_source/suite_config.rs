@@ -91,8 +91,14 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
         }
         _ => return None,
     };
-    // More tokens, such as a condition, would change the value.
-    let ends = match body.get(set + elements.len() + 1) {
+    // The directories that test262 leaves out of builds without internationalization are in the rules of the suite.
+    let rest = body.get(set + elements.len() + 1..).unwrap_or_default();
+    let condition = super::source::tokens("if self.test_config.noi18n else set()");
+    if rest.starts_with(condition.strip_suffix(&[Token::End]).unwrap_or(&condition)) {
+        return Some(Vec::new());
+    }
+    // More tokens, such as another condition, would change the value.
+    let ends = match rest.first() {
         None | Some(Token::End | Token::Op("@")) => true,
         Some(Token::Name(word)) => matches!(*word, "def" | "class"),
         Some(_) => false,
@@ -142,6 +148,7 @@ mod tests {
         assert_eq!(of("return self.dirs"), None);
         assert_eq!(of("return {f(1)}"), None);
         assert_eq!(of("return set()"), strings(&[]));
+        assert_eq!(of("return {'intl402'} if self.test_config.noi18n else set()"), strings(&[]));
     }
 
     #[test]

@@ -21,7 +21,7 @@ class StandardTestRunner:
     parser.add_argument('--extra-flags', action='append', default=[])
     parser.add_argument('tests', nargs='*')
     options = parser.parse_args(words)
-    os.environ['LANG'] = 'en_US.UTF-8'
+    base_runner._setup_env()
     patterns = options.tests or [suite + '/*' for suite in base_runner.TEST_MAP['default']]
     assert self._args_to_suite_names(patterns) == ['mjsunit'], 'cannot load the suites'
     execution = ExecutionProc('context')

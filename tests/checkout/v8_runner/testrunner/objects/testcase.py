@@ -6,6 +6,14 @@ from testrunner import base_runner
 from testrunner.local import variants
 
 
+def negate_flag(normalized_flag):
+  return '--no' + normalized_flag[2:]
+
+
+def checked(flags, remove_flags_after):
+  return remove_flags_after(flags, '--fuzzing')
+
+
 class TestCase:
   suite = types.SimpleNamespace(name='mjsunit')
   is_slow = is_heavy = False
@@ -21,10 +29,12 @@ class TestCase:
     return ['FAIL'] if set(refused) & set(self._get_source_flags()) else ['PASS']
 
   def get_command(self, context):
-    harness = os.path.join(self.options.test_root, 'mjsunit', 'mjsunit.js')
-    args = ['--test', harness, self.file] + self.get_flags()
+    args = ['--test'] + self._get_files_params() + self.get_flags()
     shell = os.path.join(self.options.outdir, 'd8')
     return types.SimpleNamespace(cmd_prefix=[], shell=shell, args=args, env={}, timeout=self.options.timeout)
+
+  def _get_files_params(self):
+    return [os.path.join(self.options.test_root, 'mjsunit', 'mjsunit.js'), self.file]
 
   def get_flags(self):
     return (self._get_random_seed_flags() + self._get_mode_flags() + self._get_extra_flags() +
