@@ -97,7 +97,7 @@ impl RunnerCode<'_> {
             self.is_new(FILECHECK, "output.stderr.encode", "input=output.stdout.encode('utf-8'),");
     }
 
-    /// No whole tree after 13.8 could be had. These rules are from single files of V8 14 in other projects.
+    /// No whole tree after 13.8 could be had. These rules are from single files that other projects have copied from V8.
     fn rules_of_suites(&mut self, rules: &mut Dialect) {
         if self.has(FILECHECK, "output.exit_code") {
             let config = "test/filecheck/testcfg.py";

@@ -50,7 +50,7 @@ pub struct Dialect {
     pub hardware_sandbox_env: &'static [(&'static str, &'static str)],
     /// Status variables, each with the extra flag that makes it true.
     pub flag_variables: &'static [(&'static str, &'static str)],
-    /// Whether FUZZTEST_PRNG_SEED, in suites that set it, is the test's random seed in Base64 (V8 14).
+    /// Whether FUZZTEST_PRNG_SEED, in suites that set it, is the test's random seed in Base64 (after V8 13.8).
     pub seeds_fuzz_tests: bool,
     /// Whether tests get their files by paths relative to the root (V8 15.6).
     pub relative_paths: bool,
@@ -216,7 +216,7 @@ pub struct Test262Rules {
     pub async_must_complete: bool,
     /// Whether a test of `staging` is listed once if V8 has its own version of it (V8 12.7).
     pub local_staging_once: bool,
-    /// Whether a test with the flag `CanBlockIsFalse` gets `--no-can-block` (V8 14).
+    /// Whether a test with the flag `CanBlockIsFalse` gets `--no-can-block` (after V8 13.8).
     pub no_can_block: bool,
 }
 

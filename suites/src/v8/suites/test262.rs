@@ -1,5 +1,5 @@
 //! V8's own suite test262 (V8 9.2 to 13.8 `test/test262/testcfg.py`). The flag `generated` has no effect in it, nor
-//! have the flags `CanBlock*` before V8 14.
+//! have the flags `CanBlock*` up to V8 13.8.
 
 use flotilla_messages::Arg;
 
