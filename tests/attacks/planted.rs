@@ -1,7 +1,7 @@
 //! Attacks on the real binaries by planted files, and by a trusted peer that stalls or floods.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, lchown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
@@ -165,7 +165,12 @@ fn a_trees_configuration_neither_hides_the_users_nor_is_endless() {
     says(&inside(&tree, &["--list-format=json", "--untrusted-tree"]), 0, &["--mine"]);
     fs::remove_file(tree.path("runner.toml")).unwrap();
     symlink("/dev/zero", tree.path("runner.toml")).unwrap();
-    says(&inside(&tree, &["--list"]), 2, &["not a regular file"]);
+    // In a user namespace, root's devices belong to an unknown user, for which reason they are refused first.
+    if fs::metadata("/dev/zero").unwrap().uid() == 0 {
+        says(&inside(&tree, &["--list"]), 2, &["not a regular file"]);
+    } else {
+        says(&inside(&tree, &["--list"]), 5, &["belongs to another user"]);
+    }
 }
 
 #[test]
