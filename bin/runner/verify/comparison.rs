@@ -26,7 +26,9 @@ pub fn verify(products: &Products, options: &Options) -> Result<u8, OwnRunnerErr
         let conditions = Conditions::new(&options.root, tree.keeps_lang());
         let mut comparison = Comparison { tree, options, conditions, findings: Findings::default() };
         comparison.compare(&listing)?;
-        if let Some(dir) = tree.description().build_dir.filter(|_| products.trees().count() > 1) {
+        if products.trees().count() > 1
+            && let Some(dir) = tree.description().build_dir
+        {
             console.line(&format!("Build: {}", dir.display()));
         }
         for line in comparison.findings.lines(&listing) {
