@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use flotilla_messages::for_tests::skipped;
 use serde_json::Value;
@@ -25,7 +24,7 @@ pub fn tree() -> Fixture {
 
 /// Creates the tree, or skips the test if there is no Python.
 pub fn with_python() -> Option<Fixture> {
-    if !Command::new("python3").arg("-V").output().is_ok_and(|output| output.status.success()) {
+    if which::which("python3").is_err() {
         skipped("python3");
         return None;
     }

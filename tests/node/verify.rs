@@ -1,7 +1,5 @@
 //! `runner verify`, with the stand-in `test.py` of this directory.
 
-use std::process::Command;
-
 use flotilla_messages::for_tests::skipped;
 
 use crate::kit::ended;
@@ -9,7 +7,7 @@ use crate::support::Fixture;
 
 #[test]
 fn verify_compares_with_test_py() {
-    if !Command::new("python3").arg("-V").output().is_ok_and(|output| output.status.success()) {
+    if which::which("python3").is_err() {
         return skipped("python3");
     }
     let tree = Fixture::node(&[

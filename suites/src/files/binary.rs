@@ -118,19 +118,14 @@ impl ListedBy {
         let output = loop {
             attempt += 1;
             let output = listings.run(&command)?;
-            if output.too_long {
-                return Err(ListError::TooLong { mebibytes: MAX_OUTPUT >> 20, printed: printed(&output) });
-            }
-            if output.timed_out {
-                return Err(ListError::Late { limit, printed: printed(&output) });
-            }
-            if output.exit.success() {
+            let Some(error) = ListError::from_output(&output, MAX_OUTPUT, &limit, printed) else {
                 break output;
-            }
+            };
             // All attempts share the time limit.
             command.timeout = timeout.saturating_sub(begun.elapsed());
-            if attempt == ATTEMPTS || command.timeout.is_zero() {
-                return Err(ListError::Failed { exit: output.exit, printed: printed(&output) });
+            let is_worth_repeating = matches!(error, ListError::Failed { .. });
+            if !is_worth_repeating || attempt == ATTEMPTS || command.timeout.is_zero() {
+                return Err(error);
             }
         };
         let names = read(&output.stdout)?;

@@ -45,17 +45,10 @@ impl PythonScript {
         let (timeout, limit) = listings.limit(Instant::now());
         let command = ListCommand { argv, env, unset_env: Vec::new(), timeout, max_output: self.max_output };
         let output = listings.run(&command)?;
-        let printed = last_lines(&output);
-        if output.too_long {
-            return Err(ListError::TooLong { mebibytes: self.max_output >> 20, printed });
+        match ListError::from_output(&output, self.max_output, &limit, last_lines) {
+            Some(error) => Err(error),
+            None => Ok(ScriptOutput(output.stdout)),
         }
-        if output.timed_out {
-            return Err(ListError::Late { limit, printed });
-        }
-        if !output.exit.success() {
-            return Err(ListError::Failed { exit: output.exit, printed });
-        }
-        Ok(ScriptOutput(output.stdout))
     }
 }
 

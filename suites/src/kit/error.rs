@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::syntax::filter::FilterError;
 use crate::syntax::python::Diagnostic;
 use flotilla_messages::nearest::hint;
-use flotilla_messages::{Exit, with_bytes_shown};
+use flotilla_messages::{Exit, ListOutput, with_bytes_shown};
 
 /// The reason why a tree cannot be opened as requested. The messages read well after "cannot read the tests: ".
 #[derive(Debug, thiserror::Error)]
@@ -365,6 +365,29 @@ pub enum ListError {
         /// The number of tests that it reports; "none" if it reports no number.
         stated: String,
     },
+}
+
+impl ListError {
+    /// Returns the error of a command that printed too much, was late or failed; `None` if it succeeded.
+    ///
+    /// `max_output` is its limit in bytes, and `limit` its time limit in words. `printed` formats the part of the output
+    /// that the error shows.
+    pub(crate) fn from_output(
+        output: &ListOutput,
+        max_output: usize,
+        limit: &str,
+        printed: fn(&ListOutput) -> String,
+    ) -> Option<Self> {
+        if output.too_long {
+            Some(Self::TooLong { mebibytes: max_output >> 20, printed: printed(output) })
+        } else if output.timed_out {
+            Some(Self::Late { limit: limit.to_owned(), printed: printed(output) })
+        } else if !output.exit.success() {
+            Some(Self::Failed { exit: output.exit, printed: printed(output) })
+        } else {
+            None
+        }
+    }
 }
 
 /// The reason why no host is available. The messages read well after "cannot run test262: ".

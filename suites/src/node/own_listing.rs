@@ -43,7 +43,10 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
         args.push(option("--shell", binary.resolve(run.root())));
     }
     args.extend(options.timeout.map(|seconds| option("--timeout", seconds.to_string())));
-    args.extend(options.shard.map(|shard| option("--run", format!("{},{}", shard.run - 1, shard.count))));
+    if let Some(shard) = options.shard {
+        let (id, count) = shard.id_and_count();
+        args.push(option("--run", format!("{id},{count}")));
+    }
     args.extend(node.args.iter().map(|word| option("--node-args", word)));
     args.extend(node.special_command.iter().map(|words| option("--special-command", words)));
     args.extend(node.build_type.iter().map(|name| option("--type", name)));

@@ -1,4 +1,5 @@
-//! The environment variables that a build needs, mostly for sanitizers (`_setup_env` of V8 7 to 9, `SetupEnvironment` of V8 5).
+//! The environment variables that a build needs, mostly for sanitizers (`_setup_env` of V8 7 to 9,
+//! `SetupEnvironment` of V8 5).
 //!
 //! Paths are relative to the root, which is the working directory of tests here and on peers.
 

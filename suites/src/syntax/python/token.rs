@@ -42,6 +42,13 @@ pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
     all_tokens(text, true)
 }
 
+/// Returns the tokens of a piece of code, without those for the ends of lines and of the text, so that they can be
+/// searched for in other code. Empty if the piece is not Python.
+pub fn bare_tokens(code: &str) -> Vec<Token<'_>> {
+    let all = tokenize(code).unwrap_or_default().into_iter().map(|spanned| spanned.token);
+    all.filter(|token| !matches!(token, Token::Newline | Token::End)).collect()
+}
+
 /// Returns all tokens of a Python 2 program, where `\u` in a string is not an escape.
 ///
 /// # Errors

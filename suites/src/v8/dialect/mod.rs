@@ -2,9 +2,10 @@
 //!
 //! Each era has a file with the versions from which its rules hold: `classic` (V8 3.14 to 6.5), `older` (6.6 to 9.1),
 //! `versions` (9.2, the base of all others) and `recent` (9.3 to 13.8). Later trees get their rules from `newer`, by the
-//! text of their runner. Nothing else compares versions. What a tree
-//! states as data is read from the tree ([`crate::v8::tables`], [`crate::v8::runner_source`]). This module has what
-//! trees keep in code, and the defaults for trees that lack the data.
+//! text of their runner. Nothing else compares versions.
+//!
+//! What a tree states as data is read from the tree ([`crate::v8::tables`], [`crate::v8::runner_source`]). This module has
+//! what trees keep in code, and the defaults for trees that lack the data.
 
 mod build_rules;
 mod builtin;

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::recent::{EXPERIMENTAL, NEWEST};
 use super::{Dialect, FileCheckExit, Version};
-use crate::syntax::python::token::{Token, tokenize};
+use crate::syntax::python::token::bare_tokens;
 use crate::syntax::read::read;
 
 /// The newest version whose runner was compared with these rules.
@@ -131,17 +131,12 @@ impl RunnerCode<'_> {
 
     /// Whether a file has this piece of code. Comments, line breaks and the kind of quotes make no difference.
     fn has(&mut self, file: &'static str, piece: &str) -> bool {
-        let piece = tokens(piece);
-        tokens(self.text(file)).windows(piece.len()).any(|window| window == piece)
+        let piece = bare_tokens(piece);
+        bare_tokens(self.text(file)).windows(piece.len()).any(|window| window == piece)
     }
 
     fn text(&mut self, file: &'static str) -> &str {
         let read = || String::from_utf8_lossy(&read(&self.root.join(file)).unwrap_or_default()).into_owned();
         self.texts.entry(file).or_insert_with(read)
     }
-}
-
-fn tokens(code: &str) -> Vec<Token<'_>> {
-    let all = tokenize(code).unwrap_or_default().into_iter().map(|spanned| spanned.token);
-    all.filter(|token| !matches!(token, Token::Newline | Token::End)).collect()
 }

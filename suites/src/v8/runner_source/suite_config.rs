@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::source::{between, text, tokens};
-use crate::syntax::python::token::Token;
+use crate::syntax::python::token::{Token, bare_tokens};
 use crate::syntax::python::{Module, ModuleValue};
 
 const FILE: &str = "testcfg.py";
@@ -93,8 +93,7 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
     };
     // The directories that test262 leaves out of builds without internationalization are in the rules of the suite.
     let rest = body.get(set + elements.len() + 1..).unwrap_or_default();
-    let condition = super::source::tokens("if self.test_config.noi18n else set()");
-    if rest.starts_with(condition.strip_suffix(&[Token::End]).unwrap_or(&condition)) {
+    if rest.starts_with(&bare_tokens("if self.test_config.noi18n else set()")) {
         return Some(Vec::new());
     }
     // More tokens, such as another condition, would change the value.
