@@ -97,14 +97,15 @@ impl Context {
         }
     }
 
-    /// Returns the command words of a test's process.
+    /// Returns the command words of a test's process. Files that were put together for it and are not kept have the names
+    /// that `--keep-compiled` would give them.
     pub fn argv(&self, case: &TestCase) -> Vec<OsString> {
-        let compiled = self.kept.as_ref().map(|dir| kept_path(dir, case));
-        self.argv_with(case, compiled.as_deref())
+        let dir = self.kept.as_deref().unwrap_or(Path::new(""));
+        self.argv_with(case, &kept_path(dir, case))
     }
 
-    fn argv_with(&self, case: &TestCase, compiled: Option<&Path>) -> Vec<OsString> {
-        case.argv(&self.root, &self.builtin, compiled)
+    fn argv_with(&self, case: &TestCase, compiled: &Path) -> Vec<OsString> {
+        case.argv(&self.root, &self.builtin, Some(compiled))
     }
 
     /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, the command
@@ -122,7 +123,7 @@ impl Context {
     pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
         let recipe = case.recipe.as_ref().filter(|_| self.kept.is_none());
         match recipe.and_then(|recipe| self.failed_files.path(&self.root, case, recipe)) {
-            Some(path) => self.direct(case, &self.argv_with(case, Some(&path))),
+            Some(path) => self.direct(case, &self.argv_with(case, &path)),
             None => self.command(case),
         }
     }
