@@ -154,6 +154,16 @@ fn negative_tests_pass_by_their_own_error_in_its_phase_alone() {
 }
 
 #[test]
+fn the_harness_is_not_blamed_for_a_test_that_does_not_parse_in_its_file() {
+    let tree = checkout();
+    tree.file("test/new.js", "/*---\nnegative:\n  phase: runtime\n  type: TypeError\n---*/\nvar = ;");
+    tree.file("one.toml", ONE_PROGRAM);
+    let (ran, _) =
+        outcomes(&tree, &["--shell", RUNNER, "--host", tree.path("one.toml").to_str().unwrap(), "new"]);
+    assert!(ran.stdout().contains("the test does not parse, in one file with its harness"), "{}", ran.all());
+}
+
+#[test]
 fn an_include_outside_the_harness_is_the_tests_failure() {
     let tree = checkout();
     tree.file("test/x/outside.js", "/*---\nincludes: [../features.txt]\n---*/\n");
@@ -518,4 +528,5 @@ fn reports_name_halves() {
     let report = json(&report);
     let text = report.to_string();
     assert!(text.contains("test262/built-ins/Array/fail"), "{text}");
+    assert!(text.contains("\"built-ins/Array/fail.strict.js\"") && !text.contains("%{"), "{text}");
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::checks::Checks;
 use super::node::NodeJudge;
 use super::template::TemplateRules;
-use super::test262::{Negative, Uncaught};
+use super::test262::{HarnessReport, Negative, Uncaught};
 use crate::outcome::Output;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
@@ -86,10 +86,8 @@ pub enum Judge {
         asynchronous: bool,
         /// How the engine's shell reports an uncaught error.
         uncaught: Uncaught,
-        /// Whether the harness prints [`HARNESS_LOADED`](super::HARNESS_LOADED) when it has been evaluated. A negative test
-        /// passes only with that line.
-        #[serde(default)]
-        harness_reports: bool,
+        /// Whether the harness reports that it has been evaluated.
+        harness: HarnessReport,
     },
     /// Node's tests.
     Node(NodeJudge),

@@ -5,8 +5,8 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::super::{
-    Checks, Compare, ExitRule, Negative, Patterns, Phase, PhaseSigns, SkipRule, Stream, TemplateRules,
-    Uncaught,
+    Checks, Compare, ExitRule, HarnessReport, Negative, Patterns, Phase, PhaseSigns, SkipRule, Stream,
+    TemplateRules, Uncaught,
 };
 use super::*;
 use crate::outcome::{Captured, Memory};
@@ -128,14 +128,16 @@ fn test262() -> impl Strategy<Value = Judge> {
         r"(?m)^(?:.*?:\d+: )(?P<type>\w+)(?:: |$)",
         r"(?m)^(?P<rejection>FAILED)|^(?P<type>\w+): |^(?P<Test262Error>a)",
     ]);
-    let phases = PhaseSigns { runtime: "(?m)^a".into(), resolution: Some("b".into()) };
+    let phases = PhaseSigns { runtime: Some("(?m)^a".into()), resolution: Some("b".into()), parse: None };
     let phases = prop::option::of(Just(phases));
-    (negative, any::<[bool; 2]>(), pattern, phases).prop_map(
-        |(negative, [asynchronous, harness_reports], pattern, phases)| Judge::Test262 {
+    let harness =
+        prop::sample::select(vec![HarnessReport::Silent, HarnessReport::Apart, HarnessReport::Joined]);
+    (negative, any::<bool>(), harness, pattern, phases).prop_map(
+        |(negative, asynchronous, harness, pattern, phases)| Judge::Test262 {
             negative,
             asynchronous,
             uncaught: Uncaught { pattern: pattern.into(), phases },
-            harness_reports,
+            harness,
         },
     )
 }

@@ -36,5 +36,5 @@ pub use judges::Judge;
 pub use node::{NodeJudge, NodeTemplate};
 pub use skip_rule::SkipRule;
 pub use template::TemplateRules;
-pub use test262::{HARNESS_LOADED, Negative, Phase, PhaseSigns, Uncaught};
+pub use test262::{HARNESS_LOADED, HarnessReport, Negative, Phase, PhaseSigns, Uncaught};
 pub use verdict::{Judging, LongStream, judge, remove_reports};

@@ -87,27 +87,46 @@ pub struct Uncaught {
     pub phases: Option<PhaseSigns>,
 }
 
-/// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. If neither matches,
-/// the error came from the parser.
+/// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. The first that matches
+/// counts. If none does, the phase is unknown, and only the error's type is checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct PhaseSigns {
     /// Matches if code was running, for example a stack frame.
-    pub runtime: String,
-    /// Matches if modules were being linked; not needed for shells without modules.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runtime: Option<String>,
+    /// Matches if modules were being linked.
     pub resolution: Option<String>,
+    /// Matches if the error came from the parser, for example a place in the source.
+    pub parse: Option<String>,
 }
 
 impl PhaseSigns {
-    fn phase(&self, report: &str) -> Result<Phase, String> {
-        if compiled(&self.runtime)?.is_match(report) {
-            return Ok(Phase::Runtime);
+    fn phase(&self, report: &str) -> Result<Option<Phase>, String> {
+        let signs = [
+            (Phase::Runtime, &self.runtime),
+            (Phase::Resolution, &self.resolution),
+            (Phase::Parse, &self.parse),
+        ];
+        for (phase, sign) in signs {
+            if let Some(sign) = sign
+                && compiled(sign)?.is_match(report)
+            {
+                return Ok(Some(phase));
+            }
         }
-        match &self.resolution {
-            Some(resolution) if compiled(resolution)?.is_match(report) => Ok(Phase::Resolution),
-            _ => Ok(Phase::Parse),
-        }
+        Ok(None)
     }
+}
+
+/// Whether a test's harness prints [`HARNESS_LOADED`], and where it is. If it does, a negative test needs that line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HarnessReport {
+    /// It prints nothing.
+    Silent,
+    /// It is a script of its own.
+    Apart,
+    /// It is one script with the test, so the line is also missing if the test does not parse.
+    Joined,
 }
 
 /// What a shell reports when it ends.
@@ -147,7 +166,7 @@ impl Uncaught {
             return Phase::named(phase.as_str());
         }
         let phases = self.phases.as_ref().filter(|_| kind == SYNTAX_ERROR)?;
-        phases.phase(&text[captures.get_match().start()..]).ok()
+        phases.phase(&text[captures.get_match().start()..]).ok()?
     }
 }
 
@@ -197,7 +216,7 @@ pub(super) fn failure<'t>(
     completion: impl FnOnce() -> Result<Option<String>, TooLong>,
     negative: Option<&Negative>,
     uncaught: &Uncaught,
-    harness_reports: bool,
+    harness: HarnessReport,
 ) -> Result<Option<String>, TooLong> {
     let ended_normally = || match negative {
         Some(Negative { phase, kind }) => {
@@ -216,8 +235,8 @@ pub(super) fn failure<'t>(
         _ => None,
     };
     Ok(match (negative, found) {
-        (Some(_), Some(found)) if harness_reports && !stdout.matches(&LOADED)? => {
-            Some(format!("the harness did not load: uncaught {}", shortened(&found.line)))
+        (Some(_), Some(found)) if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? => {
+            Some(before_the_test(&found, harness))
         }
         (Some(negative), Some(found)) => mismatch(&found, negative),
         (Some(Negative { kind, .. }), None) => {
@@ -226,6 +245,17 @@ pub(super) fn failure<'t>(
         (None, Some(found)) => Some(format!("uncaught {} ({ended})", shortened(&found.line))),
         (None, None) => Some(ended),
     })
+}
+
+/// Describes an error that came before the harness had been evaluated.
+fn before_the_test(found: &UncaughtError, harness: HarnessReport) -> String {
+    let line = shortened(&found.line);
+    let is_from_parser = found.kind == SYNTAX_ERROR && found.phase != Some(Phase::Runtime);
+    if harness == HarnessReport::Joined && is_from_parser {
+        format!("the test does not parse, in one file with its harness: {line}")
+    } else {
+        format!("the harness did not load: uncaught {line}")
+    }
 }
 
 /// How the error that ended a test differs from the expected one.
@@ -300,7 +330,7 @@ mod tests {
         uncaught: &Uncaught,
     ) -> Option<String> {
         let (negative, uncaught) = (negative.cloned(), uncaught.clone());
-        let by = Judge::Test262 { negative, asynchronous, uncaught, harness_reports: false };
+        let by = Judge::Test262 { negative, asynchronous, uncaught, harness: HarnessReport::Silent };
         judge(&by, output, None).why
     }
 
@@ -348,8 +378,12 @@ mod tests {
     #[test]
     fn an_error_of_the_harness_satisfies_no_negative_test() {
         let negative = Some(Negative { phase: Phase::Parse, kind: "SyntaxError".into() });
-        let by =
-            Judge::Test262 { negative, asynchronous: false, uncaught: uncaught(), harness_reports: true };
+        let by = Judge::Test262 {
+            negative,
+            asynchronous: false,
+            uncaught: uncaught(),
+            harness: HarnessReport::Apart,
+        };
         let why = |stdout: &str| {
             let mut output = printed(stdout, Exit::Code(1));
             output.stderr = Captured::whole("Uncaught SyntaxError: x\n");
@@ -366,6 +400,26 @@ mod tests {
     }
 
     #[test]
+    fn the_harness_is_not_blamed_if_its_script_with_the_test_does_not_parse() {
+        let negative = Some(Negative { phase: Phase::Runtime, kind: "SyntaxError".into() });
+        let by = Judge::Test262 {
+            negative,
+            asynchronous: false,
+            uncaught: uncaught(),
+            harness: HarnessReport::Joined,
+        };
+        for (report, blamed) in [
+            ("Uncaught in parse: SyntaxError", "the test does not parse"),
+            ("Uncaught SyntaxError", "the test does not parse"),
+            ("Uncaught in runtime: SyntaxError", "the harness did not load"),
+            ("Uncaught TypeError", "the harness did not load"),
+        ] {
+            let why = judge(&by, &printed(report, Exit::Code(1)), None).why.unwrap();
+            assert!(why.starts_with(blamed), "{report}: {why}");
+        }
+    }
+
+    #[test]
     fn the_line_of_the_harness_is_not_shown() {
         let shown = |text: &str| {
             let mut stdout = Captured::whole(text);
@@ -379,7 +433,11 @@ mod tests {
 
     #[test]
     fn the_phase_of_a_syntax_error_is_seen_in_its_report() {
-        let phases = PhaseSigns { runtime: "(?m)^  at ".into(), resolution: Some("_FIXTURE".into()) };
+        let phases = PhaseSigns {
+            runtime: Some("(?m)^  at ".into()),
+            resolution: Some("_FIXTURE".into()),
+            parse: Some(r"\.js:\d".into()),
+        };
         let uncaught = Uncaught { pattern: r"(?m)^(?P<type>\w+): ".into(), phases: Some(phases) };
         let passes = |phase: Phase, report: &str| {
             let mut output = printed("", Exit::Code(1));
@@ -389,7 +447,8 @@ mod tests {
         };
         let phases = [Phase::Parse, Phase::Resolution, Phase::Runtime];
         for (report, expected) in [
-            ("SyntaxError: x\n", [true, false, false]),
+            ("SyntaxError: x in a.js:1\n", [true, false, false]),
+            ("SyntaxError: of no known phase\n", [true, true, true]),
             ("SyntaxError: x in a_FIXTURE.js\n", [false, true, false]),
             ("SyntaxError: x\n  at a.js\n", [false, false, true]),
             ("ReferenceError: x\n", [true, true, true]),

@@ -9,7 +9,7 @@ use super::node::NodeJudge;
 use super::printed::Printed;
 use super::too_long::TooLong;
 use super::watcher::{Watcher, line_reader};
-use super::{exception, filecheck, grokdump, phrases, skipping, template, test262};
+use super::{HarnessReport, exception, filecheck, grokdump, phrases, skipping, template, test262};
 use crate::outcome::{Exit, Outcome, Output};
 
 /// Judges a test by all that it prints, even if only a part of that is kept.
@@ -122,7 +122,7 @@ pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgeme
 
 /// Removes what was printed for the judge alone from an output that has been judged.
 pub fn remove_reports(judge: &Judge, output: &mut Output) {
-    if let Judge::Test262 { harness_reports: true, .. } = judge {
+    if let Judge::Test262 { harness: HarnessReport::Apart | HarnessReport::Joined, .. } = judge {
         test262::remove_loaded_line(&mut output.stdout);
     }
 }
@@ -181,9 +181,9 @@ fn failure<'t>(
             None => grokdump::missing(stdout),
             why => Ok(why),
         },
-        Judge::Test262 { negative, uncaught, harness_reports, .. } => {
+        Judge::Test262 { negative, uncaught, harness, .. } => {
             let negative = negative.as_ref();
-            test262::failure(exit, stdout, stderr, stdout_lines, negative, uncaught, *harness_reports)
+            test262::failure(exit, stdout, stderr, stdout_lines, negative, uncaught, *harness)
         }
         Judge::Node(node) => node.failure(output, stdout, expected),
         // Judged with the outputs of other runs.

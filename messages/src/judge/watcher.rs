@@ -96,8 +96,9 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
     let texts = |texts: &[&str]| texts.iter().map(|text| regex::escape(text)).collect();
     match (judge, stream) {
         (Judge::Checks(checks), _) => checks.searched(stream),
-        (Judge::Test262 { uncaught, harness_reports, .. }, _) => {
-            let loaded = (*harness_reports && stream == Stream::Stdout).then(|| test262::LOADED.as_str());
+        (Judge::Test262 { uncaught, harness, .. }, _) => {
+            let reports = *harness != test262::HarnessReport::Silent;
+            let loaded = (reports && stream == Stream::Stdout).then(|| test262::LOADED.as_str());
             [Some(uncaught.pattern.as_str()), loaded].into_iter().flatten().map(String::from).collect()
         }
         (Judge::Exception { .. }, Stream::Stdout) => {

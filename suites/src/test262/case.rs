@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_messages::judge::HarnessReport;
 use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase, WarmRun};
 
 use super::choice::imports;
@@ -127,6 +128,11 @@ impl TestSource {
             true => imports(root, &self.file),
             false => Vec::new(),
         };
+        let report = match harness_reports {
+            false => HarnessReport::Silent,
+            true if goal.is_one_program() => HarnessReport::Joined,
+            true => HarnessReport::Apart,
+        };
         Ok(Some(StrictHalf {
             args: goal.args(&self.file),
             recipe: Recipe { beside, ..filling.recipe(&file, goal.harness()) },
@@ -134,7 +140,7 @@ impl TestSource {
                 negative: negative.cloned(),
                 asynchronous: self.matter.has_flag("async"),
                 uncaught: host.uncaught().clone(),
-                harness_reports,
+                harness: report,
             },
         }))
     }
@@ -193,7 +199,8 @@ impl Test262Prepared {
     fn warm(&self, context: &CaseContext<'_>, judge: &Judge) -> Option<Box<WarmRun>> {
         let (warming, goal) = self.suite.run.options.warm.as_ref().zip(self.suite.host.warm.as_ref())?;
         let (TestSource { matter, file, imports, needs_process }, host) = (&self.source, &self.suite.host);
-        let Judge::Test262 { harness_reports, .. } = *judge else { return None };
+        let Judge::Test262 { harness: report, .. } = *judge else { return None };
+        let harness_reports = report != HarnessReport::Silent;
         let is_special = ["async", "module", "raw"].into_iter().any(|flag| matter.has_flag(flag));
         if is_special || *imports || *needs_process || !context.status_flags.is_empty() || warming.has_ended()
         {
@@ -349,7 +356,7 @@ mod tests {
             Part::Text(text) => Some(text.as_str()),
             _ => None,
         });
-        (texts.collect(), matches!(half.judge, Judge::Test262 { harness_reports: true, .. }))
+        (texts.collect(), !matches!(half.judge, Judge::Test262 { harness: HarnessReport::Silent, .. }))
     }
 
     /// An engine that does not load the harness must not pass negative tests with the harness's error.
