@@ -230,7 +230,8 @@ impl PreparedTest for NodePrepared {
             term_grace: Some(if options.abort_on_timeout { ABORT_GRACE } else { TERM_GRACE }),
             expected_file: template.as_ref().map(|_| self.beside("out").1),
             judge: Judge::Node(NodeJudge {
-                negative: config.negative || options.expect_fail,
+                // Another runtime need not have the bugs that `known_issues` records.
+                negative: (config.negative && checkout.runtime.is_node) || options.expect_fail,
                 forbids_deopts: options.check_deopts,
                 template,
             }),

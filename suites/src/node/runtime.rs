@@ -24,7 +24,8 @@ const KINDS: [(&str, &str); 4] = [
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Runtime {
-    /// Whether it is a build of Node: its version is compared with the tree's, and it gets the error reporter.
+    /// Whether it is a build of Node: its version is compared with the tree's, it gets the error reporter, and it has
+    /// Node's known issues.
     pub(super) is_node: bool,
     /// The words before the flags of a test.
     args: Vec<String>,
@@ -65,9 +66,14 @@ struct RuntimeLack {
     reason: String,
 }
 
-/// Whether a flag is one of `names`, which are globs. Its value does not count, and `_` is `-`.
+/// Returns the name of a flag as host files spell it: without its value, and with `-` for `_`.
+fn flag_name(flag: &str) -> String {
+    flag.split('=').next().unwrap_or(flag).replace('_', "-")
+}
+
+/// Whether a flag is one of `names`, which are globs.
 fn is_among(flag: &str, names: &[String]) -> bool {
-    let name = flag.split('=').next().unwrap_or(flag).replace('_', "-");
+    let name = flag_name(flag);
     names
         .iter()
         .any(|known| if known.contains('*') { Glob::new(known).matches(&name) } else { *known == name })
@@ -140,23 +146,27 @@ impl Runtime {
         env: &mut BTreeMap<String, String>,
     ) -> Vec<String> {
         let mut args = self.test_args.as_ref().filter(|_| uses_node_test).unwrap_or(&self.args).clone();
-        let mut joined: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut joined: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         let mut rule = None;
         for flag in flags {
+            let mut flag = flag.clone();
             // Any other word is the value of the flag before it.
             if flag.starts_with('-') {
-                rule = self.flags.iter().find(|rule| is_among(flag, &rule.names));
+                rule = self.flags.iter().find(|rule| is_among(&flag, &rule.names));
+                // Only Node and V8 take `_` for `-`, so another runtime gets the spelling of its rule.
+                if rule.is_some() {
+                    let name = flag_name(&flag);
+                    flag.replace_range(..name.len(), &name);
+                }
             }
             match rule {
                 Some(FlagRule { drop: true, .. }) => {}
                 Some(FlagRule { joined: Some(start), .. }) => joined.entry(start).or_default().push(flag),
                 Some(FlagRule { variable: Some(name), .. }) => {
-                    let (head, value) = flag.split_at(flag.find('=').unwrap_or(flag.len()));
-                    let head = if flag.starts_with('-') { head.replace('_', "-") } else { head.into() };
                     let all = env.entry(name.clone()).or_default();
-                    *all = format!("{all} {head}{value}").trim_start().into();
+                    *all = format!("{all} {flag}").trim_start().into();
                 }
-                _ => args.push(flag.clone()),
+                _ => args.push(flag),
             }
         }
         args.extend(joined.into_iter().map(|(start, flags)| start.to_owned() + &flags.join(",")));
@@ -195,6 +205,15 @@ mod tests {
         assert_eq!(env["NODE_OPTIONS"], "--no-warnings --title=a_b");
         assert_eq!(deno.args(&[], true, &mut env)[0], "test");
         assert_eq!(Runtime::default().args(&flags, true, &mut env), flags);
+    }
+
+    /// Bun ignores `--expose_gc` in silence.
+    #[test]
+    fn a_flag_is_passed_on_in_the_spelling_of_its_rule() {
+        let bun = Runtime::choose(Some("bun"), Path::new("x")).unwrap();
+        let flags = words("--expose_gc --dns_result_order=a_b --require c_d.js");
+        let args = bun.args(&flags, false, &mut BTreeMap::new());
+        assert_eq!(args.join(" "), "run --expose-gc --dns-result-order=a_b --require c_d.js");
     }
 
     #[test]
