@@ -137,6 +137,52 @@ fn errors_in_a_file_are_reported_with_their_place() {
 }
 
 #[test]
+fn the_configuration_of_another_runner_is_refused() {
+    let tree = tree();
+    tree.file("test262.conf", "# of QuickJS\n[config]\nstyle=new\n[exclude]\nmjsunit/bad\n");
+    let ran = run(&tree, &["test262.conf"], &[]);
+    says(
+        &ran,
+        5,
+        &["test262.conf:2:1: expected a test: a plain list has no lines `[section]` or `key=value`"],
+    );
+}
+
+#[test]
+fn a_list_that_mostly_matches_no_test_is_a_warning_whatever_is_selected() {
+    let tree = Fixture::with(&[("good", "exit 0")]);
+    for number in 0..10 {
+        tree.file(&format!("test/mjsunit/d/{number}.js"), "exit 0");
+    }
+    tree.file("test/webkit/testcfg.py", "");
+    let lines = |start: &str, count: u32| {
+        (0..count).map(|n| format!("{start}{n} PASS\n")).collect::<Vec<_>>().concat()
+    };
+    for (there, gone, of_other_suite, warns) in
+        [(4, 6, 0, true), (4, 6, 20, true), (5, 5, 0, false), (0, 9, 20, false), (10, 0, 20, false)]
+    {
+        let list = [lines("mjsunit/d/", there), lines("gone", gone), lines("webkit/", of_other_suite)];
+        tree.file("known.txt", list.concat());
+        for selection in [&["mjsunit/good"][..], &["mjsunit", "--shard-count=2", "--shard-run=1"]] {
+            let ran = run(&tree, &["known.txt"], selection);
+            says(&ran, 0, &[]);
+            assert_eq!(ran.stderr().contains("lines match no test"), warns, "{list:?}\n{}", ran.all());
+            assert!(!warns || ran.stderr().contains("known.txt: 6 of 10 lines"), "{}", ran.all());
+        }
+    }
+}
+
+#[test]
+fn any_directory_of_a_checkout_of_test262_can_be_named() {
+    let tree = support::test262::checkout();
+    tree.file("test/ours/a.js", "/*---\nflags: [raw]\n---*/\nthrow 1;");
+    for line in ["ours/a", "test/ours/a.js", "test262/test/ours/a.js:4: 1", "test/ours/", "test262/ours/a"] {
+        tree.file("known.txt", line);
+        says(&run(&tree, &["known.txt"], &["ours"]), 0, &["1 failed as expected"]);
+    }
+}
+
+#[test]
 fn test262s_modes_are_told_apart() {
     let tree = Fixture::new();
     tree.file("test/test262/test262.status", "[]");

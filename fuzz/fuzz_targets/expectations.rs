@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_suites::syntax::python::Diagnostic;
-use flotilla_suites::expectations::entries::Layer;
+use flotilla_suites::expectations::entries::{Layer, Subject};
 use flotilla_suites::expectations::{EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, plain, table};
 use libfuzzer_sys::fuzz_target;
 
@@ -42,7 +42,8 @@ fn check(read: Result<EntryFile, Diagnostic>) {
                     {
                         let part = Some((entry.variant.unwrap_or(0), false));
                         let general = entry.half.is_none();
-                        assert!(!general || layer.matching(name, part).any(|found| found == entry));
+                        let mut found = layer.matching(Subject::named(name), part);
+                        assert!(!general || found.any(|found| found == entry));
                     }
                 }
             }

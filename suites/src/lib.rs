@@ -43,7 +43,7 @@ pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instances::Listed;
 pub use plan::kinds::{has_suite, is_node};
-pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart};
+pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::own_listing::{OwnListing, OwnRunnerError, OwnTest};
 pub use plan::products::{Products, ProductsError};
 pub use plan::provenance::{GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance};

@@ -9,6 +9,7 @@
 )]
 
 mod bad_input;
+mod expectations;
 mod kit;
 mod listing;
 mod processes;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_actors::Reporter;
 use flotilla_messages::{Event, EventKind, Outcome, Summary, TestReport};
 use flotilla_suites::expectations::plain::{with_new_outcomes, written};
-use flotilla_suites::{ListedEntry, ListedTest, TestPart};
+use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::file::ReportFile;
 
@@ -49,7 +49,8 @@ impl Expectations {
         }
         let strict = report.name.detail.as_deref().is_some_and(|detail| detail.starts_with("strict"));
         let part = TestPart { variant: report.name.variant.clone(), strict };
-        let ended = self.tests.entry(report.name.path()).or_default().entry(part).or_default();
+        let key = listed_key(&report.name.path(), report.name.detail.as_deref());
+        let ended = self.tests.entry(key).or_default().entry(part).or_default();
         ended.is_unexpected |= !report.as_expected;
         let all = report.attempts().map(|attempt| attempt.outcome);
         if report.output.is_none() {
@@ -92,7 +93,7 @@ impl Expectations {
             let ran_in = |strict: bool| parts.keys().any(|part| part.strict == strict);
             let in_tree = halves.get(name).map(|test| &test.parts);
             let has_other = in_tree.is_some_and(|all| all.iter().any(|part| !ran_in(part.strict)));
-            lines.extend(lines_of(&written(name), parts, has_other));
+            lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
         }
         lines.join("\n") + "\n"
     }
@@ -127,7 +128,7 @@ impl Expectations {
                     _ => new.push((part, ended)),
                 }
             }
-            let name = written(name);
+            let name = listed_name(name, &found);
             match new[..] {
                 [(_, first), ..] if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) => {
                     added.push(format!("{name} {}", first.noted()));
@@ -141,6 +142,11 @@ impl Expectations {
         lines.extend(added.into_iter().map(String::into_bytes));
         lines.iter().flat_map(|line| [line.as_slice(), b"\n"]).collect::<Vec<_>>().concat()
     }
+}
+
+/// Returns how a list names the test with this key.
+fn listed_name(key: &str, found: &BTreeMap<String, ListedTest>) -> String {
+    found.get(key).map_or_else(|| written(key).into_owned(), |test| test.name.clone())
 }
 
 /// Returns whether a test ran in all of these variants and modes, and ended in each as in this one.

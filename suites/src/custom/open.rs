@@ -111,10 +111,9 @@ impl CustomOpening<'_> {
         let find::FoundTests { listed, disabled, mut warnings } = listing.find(&refuse)?;
         warnings.extend_from_slice(&config.warnings);
         if self.is_whole {
-            let mut names: Vec<String> = listed.iter().map(|test| test.name.clone()).collect();
-            names.sort_unstable();
+            let names = listed.iter().map(|test| test.name.as_str());
             let files = std::iter::once(&tables).chain(&expect_file);
-            warnings.extend(files.flat_map(|file| file.unmatched(self.name, &names)));
+            warnings.extend(files.flat_map(|file| file.unmatched(self.name, names.clone())));
         }
         let more = disabled.into_iter().chain([tables]).chain(expect_file).collect();
         // If the command passes the engine to another program, the engine is needed as well.

@@ -2,7 +2,9 @@
 //!
 //! A test that is not in the list is skipped. `output`, with which Deno pins the text of a failure, is not compared.
 
+use std::num::NonZeroU64;
 use std::path::Path;
+use std::time::Duration;
 
 use jsonc_parser::ast::{Object, ObjectProp, Value};
 use jsonc_parser::common::Ranged;
@@ -70,6 +72,12 @@ fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<
         }
         "exitCode" if value.as_number_lit().is_none_or(|code| code.value != "0") => entry.outcomes = fails,
         "flaky" | "exitCode" | "output" => {}
+        "timeoutMs" => {
+            let milliseconds = value.as_number_lit().and_then(|number| number.value.parse().ok());
+            let milliseconds: NonZeroU64 =
+                milliseconds.ok_or_else(|| expected(value, "a whole number above 0"))?;
+            entry.settings.timeout = Some(Duration::from_millis(milliseconds.get()));
+        }
         "env" => {
             for variable in &object(value)?.properties {
                 entry.settings.env.insert(variable.name.as_str().into(), string(&variable.value)?);
@@ -116,7 +124,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::super::entries::Layer;
-    use super::super::{Expectations, StatusFile};
+    use super::super::{Expectations, StatusFile, Subject};
     use super::*;
 
     #[test]
@@ -126,27 +134,35 @@ mod tests {
             "s/b.mjs": {"ignore": true, "reason": "no"},
             "s/c.js": {"exitCode": 1, "output": "x", "windows": false},
             "s/d.js": {"linux": false, "darwin": false, "new": 1},
-            "s/e.js": {"flaky": true, "env": {"A": "1"}, "extraDenoArgs": ["--x"]},
+            "s/e.js": {"flaky": true, "timeoutMs": 1500, "env": {"A": "1"}, "extraDenoArgs": ["--x"]},
         }}"#;
         let file = Arc::new(read(Path::new("config.jsonc"), text).unwrap());
         assert_eq!(file.warnings, ["config.jsonc:5: unknown key 'new'"]);
         let all = Expectations::new(StatusFile::default(), vec![Layer::new(&file, "s")]);
-        let outcomes = ["a", "b", "c", "d", "e", "f"].map(|test| all.outcomes(test).to_string());
+        let outcomes =
+            ["a", "b", "c", "d", "e", "f"].map(|test| all.outcomes(Subject::named(test)).to_string());
         assert_eq!(outcomes, ["PASS", "SKIP", "FAIL", "SKIP", "PASS, FLAKY", "SKIP"]);
         assert_eq!(
-            all.why("b", None, false, Outcomes::SKIP).map(|it| (it.line, it.reason)),
+            all.why(Subject::named("b"), None, false, Outcomes::SKIP).map(|it| (it.line, it.reason)),
             Some((3, Some("no")))
         );
-        assert_eq!(all.flags("e", None, false), ["--x"]);
-        assert_eq!(all.settings("e", None, false).described(), ["retries = 2", "env = A=1"]);
+        assert_eq!(all.flags(Subject::named("e"), None, false), ["--x"]);
+        assert_eq!(
+            all.settings(Subject::named("e"), None, false).described(),
+            ["timeout = 1.5", "retries = 2", "env = A=1"]
+        );
     }
 
     #[test]
     fn mistakes_have_their_place() {
         let deep = "[".repeat(100_000);
-        for (text, line) in
-            [("{\"tests\": {\n\"a\": {\"ignore\": 1}}}", 2), ("{\n\n\"tests\": ]", 3), ("{}", 1), (&deep, 1)]
-        {
+        for (text, line) in [
+            ("{\"tests\": {\n\"a\": {\"ignore\": 1}}}", 2),
+            ("{\n\n\"tests\": ]", 3),
+            ("{}", 1),
+            (r#"{"tests": {"a": {"timeoutMs": 0}}}"#, 1),
+            (&deep, 1),
+        ] {
             assert_eq!(read(Path::new("f"), text).unwrap_err().line, line);
         }
     }

@@ -18,6 +18,25 @@ pub enum Half {
     Strict,
 }
 
+/// The extensions of scripts and modules, which people write although test names do not have them.
+const EXTENSIONS: [&str; 2] = [".js", ".mjs"];
+
+/// A test whose expectations are looked up.
+#[derive(Clone, Copy, Debug)]
+pub struct Subject<'a> {
+    /// Its name within its suite.
+    pub name: &'a str,
+    /// Its file, in a suite where `a.js` and `a.mjs` are two tests of one name.
+    pub file: Option<&'a str>,
+}
+
+impl<'a> Subject<'a> {
+    /// Returns a test that its name alone identifies.
+    pub fn named(name: &'a str) -> Self {
+        Self { name, file: None }
+    }
+}
+
 /// The expectation for some tests in an expectations file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -74,6 +93,20 @@ impl Entry {
             && (self.text.contains('*') || self.text.ends_with('/') || !self.text.contains('/'))
     }
 
+    /// Returns the extension of JavaScript that the entry ends in, if any.
+    pub fn extension(&self) -> Option<&'static str> {
+        EXTENSIONS.into_iter().find(|extension| self.text.ends_with(extension))
+    }
+
+    /// False if the entry is about scripts and the test is a module, or the other way round.
+    fn fits_file_of(&self, test: Subject<'_>) -> bool {
+        match (self.extension(), test.file) {
+            // The name of a test may end in an extension itself.
+            (Some(extension), Some(file)) => file.ends_with(extension) || test.name.ends_with(extension),
+            _ => true,
+        }
+    }
+
     /// True if the entry applies to a variant and mode of a test. With `None`, before variants are known, only general
     /// entries apply.
     fn concerns(&self, part: Option<(usize, bool)>) -> bool {
@@ -108,6 +141,8 @@ pub struct EntryFile {
     pub path: PathBuf,
     /// How its names are interpreted.
     pub naming: Naming,
+    /// True if the tree is a checkout of test262, where no name can be about another suite.
+    pub in_test262: bool,
     /// True if it is a plain list.
     pub plain: bool,
     /// True if a star is special only at a name's end, and no other character is special, as in V8's own files.
@@ -138,7 +173,16 @@ impl EntryFile {
     /// Creates a file without entries.
     pub fn new(path: &Path, naming: Naming) -> Self {
         let (entries, warnings) = (Vec::new(), Vec::new());
-        Self { path: path.into(), naming, plain: false, literal: false, entries, unlisted: None, warnings }
+        Self {
+            path: path.into(),
+            naming,
+            in_test262: false,
+            plain: false,
+            literal: false,
+            entries,
+            unlisted: None,
+            warnings,
+        }
     }
 
     /// Finds the tests of entries that are paths of files, such as `test/s/a.sh`. `test_of` returns the full name of the
@@ -196,7 +240,7 @@ impl EntryFile {
             index.add(i, name, self.literal);
             // People write the names of files, but test names have no extension.
             if self.naming == Naming::Across
-                && let Some(bare) = [".js", ".mjs"].iter().find_map(|extension| name.strip_suffix(extension))
+                && let Some(bare) = entry.extension().and_then(|extension| name.strip_suffix(extension))
             {
                 index.add(i, bare, self.literal);
             }
@@ -204,10 +248,13 @@ impl EntryFile {
         index
     }
 
-    /// Returns a message for each entry that matches none of a suite's tests `names`, which are sorted in byte order.
-    pub fn unmatched(&self, suite: &str, names: &[String]) -> Vec<String> {
+    /// Returns a message for each entry that matches none of a suite's tests.
+    pub fn unmatched<'a>(&self, suite: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
         let mut used = vec![false; self.entries.len()];
-        self.index(suite).mark(names, &mut used);
+        let index = self.index(suite);
+        for entry in names.flat_map(|name| index.find(name)) {
+            used[entry] = true;
+        }
         self.unused(&used)
     }
 
@@ -227,7 +274,7 @@ impl EntryFile {
             Naming::Across if entry.quoted || entry.test.is_some() => {
                 entry.test.as_ref().unwrap_or(&entry.text).strip_prefix(suite)?.strip_prefix('/')
             }
-            Naming::Across => within(suite, &entry.text),
+            Naming::Across => within(suite, &entry.text, self.in_test262),
         }
     }
 }
@@ -240,7 +287,7 @@ pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) ->
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
 const TEST262: &str = "test262";
-/// The directories of test262's tests.
+/// The directories of test262's own tests. In a tree of several suites, they show that a name is about test262.
 pub(super) const TEST262_DIRS: [&str; 8] = [
     "annexB",
     "built-ins",
@@ -255,13 +302,14 @@ pub(super) const TEST262_DIRS: [&str; 8] = [
 /// Returns a name within a suite. Accepts `SUITE/NAME`, and `test/SUITE/NAME` as a shell completes it in a V8 tree. For
 /// test262, also accepts the forms that other runners use for its files: `test262/test/NAME`, `test/NAME` and `NAME`.
 /// The suite alone is the empty name, which stands for all of its tests.
-fn within<'a>(suite: &str, text: &'a str) -> Option<&'a str> {
+fn within<'a>(suite: &str, text: &'a str, is_only_suite: bool) -> Option<&'a str> {
     let text = text.strip_prefix("./").unwrap_or(text);
     let below = |text: &'a str| match text.strip_prefix(suite)? {
         "" => Some(""),
         rest => rest.strip_prefix('/'),
     };
-    let in_test262 = |rest: &&str| TEST262_DIRS.contains(&rest.split('/').next().unwrap_or_default());
+    let in_test262 =
+        |rest: &&str| is_only_suite || TEST262_DIRS.contains(&rest.split('/').next().unwrap_or_default());
     if let Some(rest) = below(text) {
         let deeper = rest.strip_prefix("test/").filter(in_test262).filter(|_| suite == TEST262);
         return Some(deeper.unwrap_or(rest));
@@ -343,34 +391,6 @@ impl Index {
             .map(|(.., i)| *i);
         exact.chain(prefixes).chain(globs)
     }
-
-    /// Sets `used` for each entry that matches any of `names`, which are sorted in byte order.
-    fn mark(&self, names: &[String], used: &mut [bool]) {
-        let mut set = |i: usize| {
-            if let Some(used) = used.get_mut(i) {
-                *used = true;
-            }
-        };
-        let at = |text: &str| names.partition_point(|name| name.as_str() < text);
-        let any = |start: &str, fits: &dyn Fn(&str) -> bool| {
-            names[at(start)..].iter().take_while(|name| name.starts_with(start)).any(|name| fits(name))
-        };
-        for (name, entries) in &self.exact {
-            if names.binary_search(name).is_ok() {
-                entries.iter().for_each(|i| set(*i));
-            }
-        }
-        for (prefix, i) in &self.prefixes {
-            if any(prefix, &|_| true) {
-                set(*i);
-            }
-        }
-        for (glob, start, i) in &self.globs {
-            if any(start, &|name| glob.matches(name)) {
-                set(*i);
-            }
-        }
-    }
 }
 
 /// An expectations file, indexed for one suite.
@@ -398,11 +418,11 @@ impl Layer {
     /// strict). With `None`, returns the entries that apply to all variants and modes.
     pub fn matching<'a>(
         &'a self,
-        test: &'a str,
+        test: Subject<'a>,
         part: Option<(usize, bool)>,
     ) -> impl Iterator<Item = &'a Entry> + 'a {
-        let entries = self.index.find(test).filter_map(|i| self.file.entries.get(i));
-        let unlisted = self.file.unlisted.as_ref().filter(|_| self.index.find(test).next().is_none());
+        let entries = self.entries_of(test).filter_map(|i| self.file.entries.get(i));
+        let unlisted = self.file.unlisted.as_ref().filter(|_| self.entries_of(test).next().is_none());
         entries.filter(move |entry| entry.concerns(part)).chain(unlisted)
     }
 
@@ -413,18 +433,14 @@ impl Layer {
 
     /// Returns the entries that match a test in any variant and mode, as indices into the file's entries. One can occur
     /// several times.
-    pub fn entries_of<'a>(&'a self, test: &'a str) -> impl Iterator<Item = usize> + 'a {
-        self.index.find(test)
+    pub fn entries_of<'a>(&'a self, test: Subject<'a>) -> impl Iterator<Item = usize> + 'a {
+        let fits = move |i: &usize| self.file.entries.get(*i).is_some_and(|entry| entry.fits_file_of(test));
+        self.index.find(test.name).filter(fits)
     }
 
     /// True if any entry applies to only some variants or modes of a test.
-    pub fn is_specific(&self, test: &str) -> bool {
-        self.index.find(test).filter_map(|i| self.file.entries.get(i)).any(|entry| !entry.is_general())
-    }
-
-    /// Sets `used` for each entry that matches any of a suite's test names, which must be sorted in byte order.
-    pub fn mark_used(&self, names: &[String], used: &mut [bool]) {
-        self.index.mark(names, used);
+    pub fn is_specific(&self, test: Subject<'_>) -> bool {
+        self.entries_of(test).filter_map(|i| self.file.entries.get(i)).any(|entry| !entry.is_general())
     }
 }
 
@@ -443,7 +459,7 @@ mod tests {
     }
 
     fn found<'a>(layer: &'a Layer, test: &'a str) -> Vec<&'a str> {
-        layer.matching(test, None).map(|entry| entry.text.as_str()).collect()
+        layer.matching(Subject::named(test), None).map(|entry| entry.text.as_str()).collect()
     }
 
     #[test]
@@ -493,11 +509,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_is_marked() {
+    fn entries_that_match_no_test_are_found() {
         let layer = layer("s", &["s/a", "s/b", "s/d/*", "s/e/*", "s/*/x", "s/*/y"]);
-        let mut used = [false; 6];
-        layer.mark_used(&["a".into(), "d/x".into(), "f".into()], &mut used);
-        assert_eq!(used, [true, false, true, false, true, false]);
+        let unmatched = layer.file.unmatched("s", ["a", "d/x", "f"].into_iter());
+        assert_eq!(unmatched, ["s/b", "s/e/*", "s/*/y"].map(|text| format!("f:1: '{text}' matches no test")));
+    }
+
+    #[test]
+    fn an_extension_tells_a_script_from_a_module_of_the_same_name() {
+        let layer = layer("s", &["s/a", "s/a.js", "test/s/a.mjs", "s/*.mjs", "s/a*"]);
+        let found = |file| {
+            let entries = layer.matching(Subject { name: "a", file: Some(file) }, None);
+            entries.map(|entry| entry.text.as_str()).collect::<Vec<_>>()
+        };
+        assert_eq!(found("a.js"), ["s/a", "s/a.js", "s/a*"]);
+        assert_eq!(found("a.mjs"), ["s/a", "test/s/a.mjs", "s/*.mjs", "s/a*"]);
     }
 
     #[test]
@@ -509,10 +535,10 @@ mod tests {
             Entry { variant: Some(1), ..general.clone() },
         ];
         let layer = Layer::new(&Arc::new(file), "s");
-        let count = |part| layer.matching("a", part).count();
+        let count = |part| layer.matching(Subject::named("a"), part).count();
         assert_eq!((count(None), count(Some((0, false)))), (0, 0));
         assert_eq!((count(Some((0, true))), count(Some((1, true)))), (1, 2));
-        assert!(layer.is_specific("a"));
+        assert!(layer.is_specific(Subject::named("a")));
     }
 
     proptest! {
@@ -525,8 +551,6 @@ mod tests {
             let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
             let layer = layer("s", &texts);
             let names: Vec<String> = names.into_iter().collect();
-            let mut used = vec![false; patterns.len()];
-            layer.mark_used(&names, &mut used);
             for (i, pattern) in patterns.iter().enumerate() {
                 let is_pattern = pattern.contains('*');
                 let plainly = |name: &str| {
@@ -542,7 +566,6 @@ mod tests {
                     let deep = pattern.contains("**/") || pattern.ends_with('/');
                     prop_assert!(deep || !finds(&name) || plainly(name), "{} should not match {}", pattern, name);
                 }
-                prop_assert_eq!(used[i], names.iter().any(|name| finds(&name)), "{}", pattern);
             }
         }
     }

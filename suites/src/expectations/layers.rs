@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use super::entries::{Entry, Layer};
+use super::entries::{Entry, Layer, Subject};
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
 use super::test_settings::TestSettings;
@@ -54,8 +54,8 @@ impl Expectations {
 
     /// Returns the outcomes that hold for a test in every variant and mode. What holds in only some of them is left to
     /// [`Self::outcomes_of`].
-    pub fn outcomes(&self, test: &str) -> Outcomes {
-        let mut outcomes = self.layered(test, self.own.outcomes(test), None);
+    pub fn outcomes(&self, test: Subject<'_>) -> Outcomes {
+        let mut outcomes = self.layered(test, self.own.outcomes(test.name), None);
         // A layer may lift the SKIP in one variant or mode.
         if outcomes.has(Outcomes::SKIP) && self.layers.iter().any(|layer| layer.is_specific(test)) {
             outcomes = outcomes.without(Outcomes::SKIP);
@@ -65,15 +65,21 @@ impl Expectations {
 
     /// Returns the outcomes of a test in one variant and mode. `general` is the result of [`Self::outcomes`], `variant`
     /// is an index into the run's variants, and `strict` selects the strict mode.
-    pub fn outcomes_of(&self, test: &str, general: Outcomes, variant: usize, strict: bool) -> Outcomes {
-        let of_variant = self.own.outcomes_of_variant(test, variant);
+    pub fn outcomes_of(
+        &self,
+        test: Subject<'_>,
+        general: Outcomes,
+        variant: usize,
+        strict: bool,
+    ) -> Outcomes {
+        let of_variant = self.own.outcomes_of_variant(test.name, variant);
         if self.layers.is_empty() {
             return general | of_variant;
         }
-        self.layered(test, self.own.outcomes(test) | of_variant, Some((variant, strict)))
+        self.layered(test, self.own.outcomes(test.name) | of_variant, Some((variant, strict)))
     }
 
-    fn layered(&self, test: &str, below: Outcomes, part: Option<(usize, bool)>) -> Outcomes {
+    fn layered(&self, test: Subject<'_>, below: Outcomes, part: Option<(usize, bool)>) -> Outcomes {
         self.layers.iter().fold(below, |below, layer| {
             let layer_outcomes = layer_outcomes(layer, test, part);
             if layer_outcomes.has(Outcomes::DECIDING) {
@@ -85,8 +91,8 @@ impl Expectations {
     }
 
     /// Returns the flags for a test in one variant, or without a variant (`None`).
-    pub fn flags(&self, test: &str, variant: Option<usize>, strict: bool) -> Vec<String> {
-        let mut flags = self.own.flags(test, variant);
+    pub fn flags(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> Vec<String> {
+        let mut flags = self.own.flags(test.name, variant);
         let part = variant.map(|variant| (variant, strict));
         let more = self.layers.iter().flat_map(|layer| layer.matching(test, part));
         for flag in more.flat_map(|entry| &entry.flags) {
@@ -98,7 +104,7 @@ impl Expectations {
     }
 
     /// Returns the settings of a test in one variant, or without a variant (`None`). Later entries override earlier ones.
-    pub fn settings(&self, test: &str, variant: Option<usize>, strict: bool) -> TestSettings {
+    pub fn settings(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> TestSettings {
         let part = variant.map(|variant| (variant, strict));
         let layers = self.layers.iter().filter(|layer| layer.has_settings());
         let mut settings = TestSettings::default();
@@ -117,7 +123,7 @@ impl Expectations {
     /// `words` without setting any of them.
     pub fn why<'a>(
         &'a self,
-        test: &'a str,
+        test: Subject<'a>,
         variant: Option<usize>,
         strict: bool,
         words: Outcomes,
@@ -134,7 +140,7 @@ impl Expectations {
                 return None;
             }
         }
-        let rule = self.own.why(test, variant, words)?;
+        let rule = self.own.why(test.name, variant, words)?;
         Some(AppliedRule {
             rule: &rule.rule,
             condition: &rule.condition,
@@ -147,7 +153,7 @@ impl Expectations {
 }
 
 /// Returns the words that a layer sets for a test. If entries name the variant, only these decide on its outcome.
-fn layer_outcomes(layer: &Layer, test: &str, part: Option<(usize, bool)>) -> Outcomes {
+fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>) -> Outcomes {
     let (mut all, mut of_variant) = (Outcomes::default(), Outcomes::default());
     for entry in layer.matching(test, part) {
         *(if entry.variant_name.is_some() { &mut of_variant } else { &mut all }) |= entry.outcomes;
@@ -224,11 +230,13 @@ mod tests {
             vec![entry("s/b", Outcomes::HEAVY), entry("s/c", Outcomes::SLOW)],
         ];
         let all = expectations(own, &lists);
-        let outcomes = |test| all.outcomes_of(test, all.outcomes(test), 0, false).to_string();
+        let outcomes = |test| {
+            all.outcomes_of(Subject::named(test), all.outcomes(Subject::named(test)), 0, false).to_string()
+        };
         assert_eq!(outcomes("a"), "PASS, SLOW");
         assert_eq!(outcomes("b"), "CRASH, HEAVY");
         assert_eq!(outcomes("c"), "FAIL, SLOW");
-        assert_eq!(all.outcomes("b").to_string(), "CRASH, HEAVY");
+        assert_eq!(all.outcomes(Subject::named("b")).to_string(), "CRASH, HEAVY");
     }
 
     #[test]
@@ -237,7 +245,8 @@ mod tests {
         let because = Entry { reason: Some("bug 1".into()), ..entry("s/b", Outcomes::FAIL) };
         let all = expectations(own, &[vec![entry("s/a", Outcomes::PASS), because]]);
         let why = |test| {
-            all.why(test, None, false, Outcomes::FAIL).map(|layer_outcomes| layer_outcomes.to_string())
+            all.why(Subject::named(test), None, false, Outcomes::FAIL)
+                .map(|layer_outcomes| layer_outcomes.to_string())
         };
         assert_eq!(why("a"), None, "it is no longer expected");
         assert_eq!(why("b").unwrap(), "Rule 's/b' in list:7 says FAIL. Reason: bug 1");
@@ -248,8 +257,8 @@ mod tests {
     fn one_mode_may_be_expected_otherwise_than_the_other() {
         let strict = Entry { half: Some(Half::Strict), ..entry("s/a", Outcomes::FAIL) };
         let all = expectations("[[ALWAYS, {'a': [SKIP]}]]", &[vec![strict]]);
-        let of = |strict| all.outcomes_of("a", all.outcomes("a"), 0, strict);
-        assert!(!all.outcomes("a").has(Outcomes::SKIP), "one half runs");
+        let of = |strict| all.outcomes_of(Subject::named("a"), all.outcomes(Subject::named("a")), 0, strict);
+        assert!(!all.outcomes(Subject::named("a")).has(Outcomes::SKIP), "one half runs");
         assert_eq!((of(true).to_string(), of(false).to_string()), ("FAIL".into(), "SKIP".into()));
     }
 
@@ -263,7 +272,7 @@ mod tests {
         let file = vec![with("s/a", 1, Some(1), Some("db")), with("s/*", 2, Some(2), None)];
         let all = expectations("[]", &[file, vec![with("s/b", 1, Some(3), None)]]);
         let of = |test| {
-            let settings = all.settings(test, Some(0), false);
+            let settings = all.settings(Subject::named(test), Some(0), false);
             (settings.retries, settings.group)
         };
         assert_eq!(of("a"), (Some(2), Some("db".into())));
@@ -274,7 +283,7 @@ mod tests {
     fn flags_of_all_places_are_added() {
         let flags = |text: &str| Entry { flags: vec![text.into()], ..entry("s/a", Outcomes::default()) };
         let all = expectations("[[ALWAYS, {'a': ['--x']}]]", &[vec![flags("--y"), flags("--x")]]);
-        assert_eq!(all.flags("a", Some(0), false), ["--x", "--y"]);
-        assert!(all.outcomes("a").is_empty());
+        assert_eq!(all.flags(Subject::named("a"), Some(0), false), ["--x", "--y"]);
+        assert!(all.outcomes(Subject::named("a")).is_empty());
     }
 }

@@ -25,7 +25,7 @@ pub mod table;
 mod test_settings;
 
 pub use condition::{Variable, Variables};
-pub use entries::{Entry, EntryFile, Naming};
+pub use entries::{Entry, EntryFile, Naming, Subject};
 pub use file::StatusFile;
 pub(crate) use given::given;
 pub use given::may_be_plain_list;

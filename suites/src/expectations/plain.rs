@@ -40,6 +40,7 @@ pub fn written(name: &str) -> Cow<'_, str> {
     let is_special = |c: char| c == '*' || c.is_whitespace() || is_harmful(c);
     let may_be_other = name.starts_with(['"', '#', '[', '.'])
         || name.ends_with(['/', ':'])
+        || is_configuration(name)
         // In these forms, people write the names of files.
         || name.ends_with(".js")
         || name.ends_with(".mjs")
@@ -52,8 +53,14 @@ pub fn written(name: &str) -> Cow<'_, str> {
 /// Reads a plain list.
 ///
 /// # Errors
-/// A word after a name that is not an outcome, with its position.
+/// A word after a name that is not an outcome, or a line of a configuration file, with its position.
 pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
+    // Such a file lists tests to skip as well, which would be taken for tests that must fail.
+    if let Some(line) = text.split('\n').find(|line| is_configuration(line)) {
+        let at = line.as_ptr() as usize - text.as_ptr() as usize;
+        let message = "expected a test: a plain list has no lines `[section]` or `key=value`";
+        return Err(Problem::new(at, message).located(path, text));
+    }
     let mut file = EntryFile::new(path, naming);
     let mut start = 0;
     for (number, line) in (1..).zip(text.split('\n')) {
@@ -63,6 +70,15 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
         start += line.len() + 1;
     }
     Ok(file)
+}
+
+/// True for `[section]` and `key=value`, as in QuickJS's `test262.conf`. A pattern such as `[ab]*/[cd]`, and a test with
+/// `=` after its suite, are neither.
+fn is_configuration(line: &str) -> bool {
+    let line = line.split('#').next().unwrap_or_default().trim();
+    let is_section = line.starts_with('[') && line.ends_with(']') && !line.contains('*');
+    let is_key = |key: &str| key.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
+    is_section || line.split_once('=').is_some_and(|(key, _)| is_key(key.trim_end()))
 }
 
 /// Returns the words of a line, each with its byte offset in the line, up to a comment: a `#` at the line's start or
@@ -195,7 +211,7 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::super::entries::Layer;
+    use super::super::entries::{Layer, Subject};
     use super::*;
 
     fn list(text: &str) -> Result<EntryFile, String> {
@@ -287,6 +303,19 @@ mod tests {
     }
 
     #[test]
+    fn a_configuration_file_is_refused_at_its_first_section_or_setting() {
+        for (text, place) in [
+            ("s/a\n[exclude] # why\r\nk=v", "list.txt:2:1"),
+            ("; no comment here\n\n  Array.prototype.at = skip\n[a]", "list.txt:3:1"),
+            ("harnessdir=test262/harness", "list.txt:1:1"),
+        ] {
+            let error = list(text).unwrap_err();
+            assert!(error.starts_with(&format!("{place}: expected a test")), "{error}");
+        }
+        assert_eq!(shown("# k=v\ns/a=b\n[ab]*/[cd]\n\"k=v/a\"\ns # k=v\na.js:3: x = y").len(), 5);
+    }
+
+    #[test]
     fn a_name_in_quotes_is_one_test() {
         assert_eq!(
             shown("\"s/a b\" CRASH # why\n  \"s/#*\"\n\"s/c\\n\"  strict PASS"),
@@ -304,9 +333,9 @@ mod tests {
             let whole = format!("{suite}/{name}");
             let text = format!("{} FAIL\n", written(&whole));
             let file = std::sync::Arc::new(list(&text).unwrap());
-            let found = all
-                .clone()
-                .filter(|(suite, name)| Layer::new(&file, suite).matching(name, None).next().is_some());
+            let found = all.clone().filter(|(suite, name)| {
+                Layer::new(&file, suite).matching(Subject::named(name), None).next().is_some()
+            });
             let found: BTreeSet<String> = found.map(|(suite, name)| format!("{suite}/{name}")).collect();
             assert_eq!(found, BTreeSet::from([whole]), "{text}");
         }
@@ -331,6 +360,7 @@ mod tests {
             "d/",
             "d/a",
             "a:",
+            "a=b",
             "a.js:7:",
             "test/a",
             "built-ins/a",
@@ -342,7 +372,7 @@ mod tests {
             "a ",
         ];
         let names = names.map(String::from);
-        reads_back(&["s", "test", "test262", "built-ins", "#s", "[s", "-s"], &names);
+        reads_back(&["s", "test", "test262", "built-ins", "#s", "[s", "-s", "k=v"], &names);
     }
 
     proptest! {

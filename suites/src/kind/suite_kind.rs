@@ -52,6 +52,16 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns the file of a test, in a suite where files that differ only in their extension are tests of one name.
+    fn file(&self, _test: TestKey) -> Option<&str> {
+        None
+    }
+
+    /// True if another test has the same name.
+    fn has_twin(&self, _test: TestKey) -> bool {
+        false
+    }
+
     /// True if the tests get the caller's LANG. V8's runner sets it to `en_US.UTF-8` (V8 9.2 `base_runner.py`).
     fn keeps_lang(&self) -> bool {
         false

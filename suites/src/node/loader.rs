@@ -165,6 +165,15 @@ impl SuiteKind for Arc<NodeSuite> {
         self.test(test).filter(|test| test.is_twin).map(|_| "mjs")
     }
 
+    fn file(&self, test: TestKey) -> Option<&str> {
+        self.test(test).map(|test| test.file.as_str())
+    }
+
+    fn has_twin(&self, test: TestKey) -> bool {
+        // The module follows the script of its name.
+        self.detail(test).is_some() || self.detail(TestKey(test.0 + 1)).is_some()
+    }
+
     fn keeps_lang(&self) -> bool {
         true
     }

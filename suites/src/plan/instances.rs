@@ -270,14 +270,14 @@ impl Tree {
         instance: TestInstance,
         words: Outcomes,
     ) -> Option<AppliedRule<'a>> {
-        suite.status.why(self.test_files().name(test_file), instance.variant, instance.strict, words)
+        suite.status.why(self.subject(suite, test_file), instance.variant, instance.strict, words)
     }
 
     /// Returns the outcomes of an instance.
     pub(crate) fn outcomes(&self, test_file: &TestFile, instance: TestInstance) -> Outcomes {
         match (instance.variant, self.suite(test_file)) {
             (Some(variant), Some(suite)) => suite.status.outcomes_of(
-                self.test_files().name(test_file),
+                self.subject(suite, test_file),
                 test_file.outcomes,
                 variant,
                 instance.strict,
@@ -288,8 +288,8 @@ impl Tree {
 
     /// Returns the group of an instance, if it has one.
     fn group(&self, test_file: &TestFile, instance: TestInstance) -> Option<TestGroup> {
-        let name = self.test_files().name(test_file);
-        self.suite(test_file)?.status.settings(name, instance.variant, instance.strict).test_group()
+        let suite = self.suite(test_file)?;
+        suite.status.settings(self.subject(suite, test_file), instance.variant, instance.strict).test_group()
     }
 
     /// Returns a test's instances with their outcomes, in the order they start.

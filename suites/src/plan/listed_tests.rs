@@ -1,10 +1,12 @@
 //! What a plain list says of some tests, and in which variants and modes the tree has these tests. So a list can be written
 //! anew after a run without losing what it says of variants and modes that did not run.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::expectations::entries::{Half, Layer};
+use crate::expectations::plain::written;
 use crate::expectations::{Entry, Outcomes};
 use crate::kind::Strictness;
 use crate::plan::products::Products;
@@ -24,6 +26,8 @@ pub struct TestPart {
 /// A test with the entries of a list that match it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListedTest {
+    /// How a list names this test and no other.
+    pub name: String,
     /// All variants and modes in which the tree can run the test, whether selected or not.
     pub parts: BTreeSet<TestPart>,
     /// The entries, in the list's order.
@@ -52,13 +56,23 @@ impl fmt::Display for TestPart {
     }
 }
 
+/// Returns the key of a test, from its full name and the detail of its printed name. Node's `a.js` and `a.mjs` have one
+/// name, but two keys.
+pub fn listed_key(path: &str, detail: Option<&str>) -> String {
+    if detail.is_some_and(|detail| detail.split(',').next() == Some("mjs")) {
+        format!("{path}.mjs")
+    } else {
+        path.to_owned()
+    }
+}
+
 impl Products {
     /// Returns whether the `index`th file of `--expectations` is a plain list.
     pub fn is_plain_list(&self, index: usize) -> bool {
         self.trees().next().and_then(|tree| tree.given.get(index)).is_some_and(|file| file.plain)
     }
 
-    /// Returns those of these tests (`suite/name`) that are selected, with the entries of the `index`th file of
+    /// Returns those of these tests (see [`listed_key`]) that are selected, with the entries of the `index`th file of
     /// `--expectations`, if there is one. Reads the sources of test262 tests.
     pub fn listed_tests(
         &self,
@@ -71,23 +85,33 @@ impl Products {
             tree.suites.iter().map(|suite| file.map(|file| Layer::new(file, &suite.name))).collect();
         let mut found = BTreeMap::new();
         for (number, test_file) in tree.test_files().iter() {
-            let name = tree.test_files().name(test_file);
-            let path = tree.suite(test_file).map(|suite| format!("{}/{name}", suite.name));
-            let Some(path) = path.filter(|path| tests.contains(path)) else { continue };
+            let Some(suite) = tree.suite(test_file) else { continue };
+            let test = tree.subject(suite, test_file);
+            let path = format!("{}/{}", suite.name, test.name);
+            let key = listed_key(&path, suite.kind.detail(test_file.key));
+            if !tests.contains(&key) {
+                continue;
+            }
+            let has_twin = suite.kind.has_twin(test_file.key);
+            let name = match (written(&path), test.file) {
+                // In quotes, an extension would be part of the name.
+                (Cow::Borrowed(_), Some(file)) if has_twin => format!("{}/{file}", suite.name),
+                (name, _) => name.into_owned(),
+            };
             let parts = tree.parts(number, test_file);
             let layer = layers.get(usize::from(test_file.suite)).and_then(Option::as_ref);
             let entries: BTreeSet<usize> =
-                layer.into_iter().flat_map(|layer| layer.entries_of(name)).collect();
+                layer.into_iter().flat_map(|layer| layer.entries_of(test)).collect();
             let entries = entries.into_iter().filter_map(|i| file?.entries.get(i));
-            let entries = entries.map(|entry| ListedEntry::new(entry, &parts)).collect();
-            found.insert(path, ListedTest { parts, entries });
+            let entries = entries.map(|entry| ListedEntry::new(entry, &parts, has_twin)).collect();
+            found.insert(key, ListedTest { name, parts, entries });
         }
         found
     }
 }
 
 impl ListedEntry {
-    fn new(entry: &Entry, of_test: &BTreeSet<TestPart>) -> Self {
+    fn new(entry: &Entry, of_test: &BTreeSet<TestPart>, has_twin: bool) -> Self {
         let covers = |part: &&TestPart| {
             let half = if part.strict { Half::Strict } else { Half::Sloppy };
             entry.half.is_none_or(|own| own == half)
@@ -96,7 +120,7 @@ impl ListedEntry {
         Self {
             line: entry.line,
             parts: of_test.iter().filter(covers).cloned().collect(),
-            names_test: !entry.is_pattern(),
+            names_test: !entry.is_pattern() && (!has_twin || entry.extension().is_some()),
             names_variant: entry.variant_name.is_some(),
             skips: entry.outcomes.has(Outcomes::SKIP),
         }

@@ -46,8 +46,8 @@ impl Tree {
             Err(reason) => Err(reason.clone()),
         };
         let made = made.map(|mut case| {
-            let name = self.test_files().name(&test_file);
-            suite.status.settings(name, instance.variant, instance.strict).apply(&mut case);
+            let test = self.subject(suite, &test_file);
+            suite.status.settings(test, instance.variant, instance.strict).apply(&mut case);
             if suite.kind.keeps_lang() && !self.keeps_lang() {
                 let lang = self.run.options.lang.as_deref();
                 set_lang(&mut case.env, &mut case.unset_env, lang);
@@ -83,7 +83,11 @@ impl Tree {
             slow_factor: run.dialect.timeouts.slow,
             extra_flags: &run.extra_flags,
             variant_flags: self.variant_flags(suite, test_file, instance),
-            status_flags: suite.status.flags(&name.name, instance.variant, instance.strict),
+            status_flags: suite.status.flags(
+                self.subject(suite, test_file),
+                instance.variant,
+                instance.strict,
+            ),
             name,
             outcomes,
             slow: self.is_slow(outcomes),

@@ -24,8 +24,10 @@ use crate::plan::narrow::Narrowing;
 use crate::plan::shard::Members;
 use crate::plan::suite::Suite;
 use crate::plan::tree::Tree;
+use crate::plan::unused::file_warnings;
 use crate::syntax::read::read;
 use crate::v8::conflict::Conflicts;
+use crate::v8::dialect::Layout;
 use crate::v8::facts::{RunFacts, TreeFacts};
 use crate::v8::tables::{DEFAULT, Variant};
 
@@ -232,6 +234,9 @@ impl Openings<'_> {
         for suite in &suites {
             notes.not_understood.extend_from_slice(suite.status.own().not_understood());
         }
+        for file in &given {
+            notes.warnings.extend(file_warnings(file, &suites, self.directories));
+        }
         Ok(Found { suites, refused, missing, given, variants: self.variants })
     }
 }
@@ -290,6 +295,7 @@ fn expectations(
         let bytes = read(&path).map_err(unreadable)?;
         let shown = path.strip_prefix(&options.root).unwrap_or(&path);
         let mut file = given(shown, &with_bytes_shown(&bytes), &suites, reading)?;
+        file.in_test262 = among.run.dialect.layout == Layout::Bare;
         file.find_files(|path| among.test_of_file(path));
         files.push(Arc::new(file));
     }

@@ -214,10 +214,11 @@ impl Explained<'_> {
         };
         let mut rules: Vec<_> = sources.filter_map(|at| own.sources().get(*at)).map(of_source).collect();
         rules.sort_by_key(|matched| matched.rule.line);
+        let test = self.tree.subject(self.suite, self.file);
         for layer in self.suite.status.layers() {
             let part = instance.variant.map(|variant| (variant, instance.strict));
             // A test's own name may skip it, which is on no line.
-            let mut entries: Vec<_> = layer.matching(name, part).filter(|entry| entry.line > 0).collect();
+            let mut entries: Vec<_> = layer.matching(test, part).filter(|entry| entry.line > 0).collect();
             entries.sort_by_key(|entry| entry.line);
             rules.extend(entries.into_iter().map(|entry| MatchedRule {
                 rule: rule(&entry.text, &[&entry.condition]).at(&layer.file().path, entry.line),

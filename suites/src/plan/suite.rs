@@ -1,8 +1,8 @@
 //! Defines a selected suite of the tree.
 
-use crate::expectations::Expectations;
+use crate::expectations::{Expectations, Subject};
 use crate::files::select::NameFilter;
-use crate::kind::SuiteKind;
+use crate::kind::{SuiteKind, TestKey};
 
 /// A selected suite, with the data that its tests share.
 #[derive(Debug)]
@@ -20,6 +20,11 @@ pub struct Suite {
 }
 
 impl Suite {
+    /// Returns a test of the suite as its expectations know it.
+    pub fn subject<'a>(&'a self, name: &'a str, key: TestKey) -> Subject<'a> {
+        Subject { name, file: self.kind.file(key) }
+    }
+
     /// Returns whether the suite has a test of this name, selected or not. Looks only into the directories above it.
     pub fn has_test(&self, name: &str) -> bool {
         let mut found = false;

@@ -103,7 +103,7 @@ impl TestFiles {
                 *excluded += 1;
                 return;
             }
-            let outcomes = suite.status.outcomes(name);
+            let outcomes = suite.status.outcomes(suite.subject(name, key));
             if narrows && !narrowing.may_match(suite, TestRef { name, key, outcomes }) {
                 return;
             }

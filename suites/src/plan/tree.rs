@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use flotilla_messages::{CaseId, Program, Trial};
 
-use crate::expectations::{EntryFile, Outcomes};
+use crate::expectations::{EntryFile, Outcomes, Subject};
 use crate::files::select::Selector;
 use crate::kind::{Bound, Labels, Missing, Source, TestRef};
 use crate::kit::error::{EngineError, ReadError};
@@ -168,6 +168,11 @@ impl Tree {
     /// the layers above them.
     pub fn unused_rules(&self) -> Vec<String> {
         unused_rules(&self.suites, &self.given, &self.directories)
+    }
+
+    /// Returns a test of a suite as its expectations know it.
+    pub(crate) fn subject<'a>(&'a self, suite: &'a Suite, test_file: &TestFile) -> Subject<'a> {
+        suite.subject(self.test_files().name(test_file), test_file.key)
     }
 
     /// Reads a test's source.

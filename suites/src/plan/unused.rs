@@ -3,15 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::expectations::entries::matches_nothing;
+use crate::expectations::entries::{Layer, matches_nothing};
 use crate::expectations::{Entry, EntryFile, StatusFile};
 use crate::plan::suite::Suite;
 
-/// A file of entries, with a flag per entry: true if it matches a test.
-struct Used<'a> {
-    file: &'a Arc<EntryFile>,
-    used: Vec<bool>,
-}
+/// A file with fewer entries than this for the selected suites is never taken for one of another format or tree.
+const MIN_ENTRIES: usize = 10;
 
 /// Returns a message with its place for each expectation that has no effect in this run. These are rules and entries
 /// that match no test on disk, and words that are not outcomes, in the selected suites' status files and the layers
@@ -24,38 +21,63 @@ pub fn unused_rules(
     directories: &BTreeSet<String>,
 ) -> Vec<String> {
     let mut unused = Vec::new();
-    let mut files: Vec<Used<'_>> = given.iter().map(Used::new).collect();
+    let mut files: Vec<&Arc<EntryFile>> = given.iter().collect();
     for suite in suites {
         let mut names = suite.all_names();
         names.sort_unstable();
         of_status(suite.status.own(), &names, &mut unused);
-        for layer in suite.status.layers() {
-            let at = files.iter().position(|used| Arc::ptr_eq(used.file, layer.file()));
-            let at = at.unwrap_or_else(|| {
-                files.push(Used::new(layer.file()));
-                files.len() - 1
-            });
-            layer.mark_used(&names, &mut files[at].used);
-        }
+        let of_layers = suite.status.layers().iter().map(Layer::file);
+        files.extend(of_layers.filter(|file| !given.iter().any(|other| Arc::ptr_eq(other, file))));
     }
-    for Used { file, used } in files {
+    for file in files {
         unused.extend_from_slice(&file.warnings);
-        // A suite that exists but is not selected may well have the test.
-        let is_elsewhere = |entry: &Entry| {
-            let about = |suite: &str| file.within(suite, entry).is_some();
-            !suites.iter().any(|suite| about(&suite.name)) && directories.iter().any(|suite| about(suite))
-        };
-        let entries = file.entries.iter().zip(used);
-        let used: Vec<bool> = entries.map(|(entry, used)| used || is_elsewhere(entry)).collect();
-        unused.extend(file.unused(&used));
+        unused.extend(unmatched(file, suites, elsewhere(file, suites, directories)));
     }
     unused
 }
 
-impl<'a> Used<'a> {
-    fn new(file: &'a Arc<EntryFile>) -> Self {
-        Self { file, used: vec![false; file.entries.len()] }
+/// Returns the warnings about a file of `--expectations` that are shown without `--warn-unused`: the first thing in it that
+/// was not understood, and that most of its entries for the selected suites match no test.
+pub fn file_warnings(file: &Arc<EntryFile>, suites: &[Suite], directories: &BTreeSet<String>) -> Vec<String> {
+    let mut warnings = Vec::from_iter(file.warnings.first().cloned());
+    let elsewhere = elsewhere(file, suites, directories);
+    // These are counted like the unmatched ones, where an entry that holds for several variants is one.
+    let all = file.unused(&elsewhere).len();
+    if all < MIN_ENTRIES {
+        return warnings;
     }
+    let unmatched = unmatched(file, suites, elsewhere).len();
+    if 2 * unmatched > all {
+        let path = file.path.display();
+        warnings.push(format!("{path}: {unmatched} of {all} lines match no test; --warn-unused names them"));
+    }
+    warnings
+}
+
+/// Returns for each entry whether it is about a suite that exists but is not selected. That suite may well have the test.
+fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>) -> Vec<bool> {
+    let is_elsewhere = |entry: &Entry| {
+        let about = |suite: &str| file.within(suite, entry).is_some();
+        !suites.iter().any(|suite| about(&suite.name)) && directories.iter().any(|suite| about(suite))
+    };
+    file.entries.iter().map(is_elsewhere).collect()
+}
+
+/// Returns a message for each entry that is not marked as `used` yet and matches no test of the suites, selected or not.
+fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<String> {
+    for suite in suites {
+        let Some(layer) = suite.status.layers().iter().find(|layer| Arc::ptr_eq(layer.file(), file)) else {
+            continue;
+        };
+        let mut mark = |name: &str, key| {
+            for entry in layer.entries_of(suite.subject(name, key)) {
+                used[entry] = true;
+            }
+        };
+        // A directory that cannot be read is reported when the selected tests are looked for.
+        let _ = suite.kind.tests(&|_| true, &mut mark, &mut Vec::new());
+    }
+    file.unused(&used)
 }
 
 fn of_status(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
