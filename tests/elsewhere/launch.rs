@@ -53,6 +53,8 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
     let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
     let fails = "--launch=echo no such container >&2; exit 1";
     ends(&ran(&tree.root(), &home, &[fails, "--local-jobs=0"]), 5, &["launch-1", "no such container"]);
+    let says = ran(&tree.root(), &home, &["--launch=echo exec failed", "--local-jobs=0"]);
+    ends(&says, 5, &["started no worker: exec failed"]);
     let hangs = format!("--launch=FIXTURE={} exec sleep 1000", home.root().display());
     ends(&ran(&tree.root(), &home, &[&hangs, "--peer-timeout=1000"]), 0, &["1 passed"]);
     until("the launcher has ended", || home.processes().is_empty());

@@ -1,6 +1,6 @@
 //! The real runner with workers and servers: by a command, by ssh, by Slurm and by the Remote Execution API.
 //!
-//! All but `launch` need root and the real programs, which `.ci/full` installs; see `site.sh`.
+//! All but `launch` and `stand_ins` need root and the real programs, which `.ci/full` installs; see `site.sh`.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
@@ -12,5 +12,6 @@ mod remote;
 mod site;
 mod slurm;
 mod ssh;
+mod stand_ins;
 #[path = "../support/mod.rs"]
 mod support;

@@ -46,7 +46,7 @@ table! {
         program: Option<String>,
         /// More arguments for it.
         args: Vec<String>,
-        /// Directory on the hosts that keeps the inputs [default: ~/.cache/flotilla/worker/HOSTNAME].
+        /// Directory on the hosts that keeps the inputs and the program [default: below ~/.cache/flotilla].
         store: Option<String>,
     }
 }

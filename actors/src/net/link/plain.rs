@@ -65,20 +65,25 @@ pub async fn begin(stream: &mut (impl ByteStream + ?Sized)) -> io::Result<()> {
     stream.flush().await
 }
 
-/// Skips lines until one begins with one of these words. Returns the word and the rest of the line; `None` if the stream
-/// ends before, or has more than a MiB of other text.
+/// Skips lines until one begins with one of these words. Returns the word and the rest of the line.
+///
+/// # Errors
+/// The text that was skipped, if the stream ends or fails before, or has more than a MiB of it.
 pub async fn find_line<'w>(
     stream: &mut (impl AsyncBufRead + Unpin),
     words: &[&'w str],
-) -> Option<(&'w str, String)> {
-    let (mut stream, mut line) = (stream.take(MOST_NOISE), Vec::new());
+) -> Result<(&'w str, String), Vec<u8>> {
+    let mut stream = stream.take(MOST_NOISE);
+    let mut read = Vec::new();
     loop {
-        line.clear();
-        stream.read_until(b'\n', &mut line).await.ok()?;
-        let text = String::from_utf8_lossy(line.strip_suffix(b"\n")?);
+        let start = read.len();
+        // An error leaves the line without its end, as the end of the stream does.
+        let _ = stream.read_until(b'\n', &mut read).await;
+        let Some(line) = read[start..].strip_suffix(b"\n") else { return Err(read) };
+        let text = String::from_utf8_lossy(line);
         let (first, rest) = text.split_once(' ').unwrap_or((&text, ""));
         if let Some(word) = words.iter().find(|word| **word == first) {
-            return Some((word, rest.to_owned()));
+            return Ok((word, rest.to_owned()));
         }
     }
 }
@@ -132,10 +137,13 @@ mod tests {
     #[actix_rt::test]
     async fn the_output_of_login_scripts_is_skipped_and_nothing_after_the_line_is_read() {
         let mut stream = &b"Welcome \xff\nflotilla-workers 1\nflotilla-worker 7\nframe"[..];
-        assert_eq!(find_line(&mut stream, &["other", WORKER]).await, Some((WORKER, "7".into())));
+        assert_eq!(find_line(&mut stream, &["other", WORKER]).await, Ok((WORKER, "7".into())));
         assert_eq!(stream, b"frame");
-        assert_eq!(find_line(&mut &b"flotilla-worker 7"[..], &[WORKER]).await, None);
+        assert_eq!(
+            find_line(&mut &b"a\nflotilla-worker 7"[..], &[WORKER]).await,
+            Err("a\nflotilla-worker 7".into())
+        );
         let mut endless = tokio::io::BufReader::new(tokio::io::repeat(b'\n'));
-        assert_eq!(find_line(&mut endless, &[WORKER]).await, None);
+        assert!(find_line(&mut endless, &[WORKER]).await.is_err());
     }
 }

@@ -87,7 +87,8 @@ impl Launchers {
     pub async fn check(&self, start: &WorkerStart) -> Result<String, String> {
         match (start, &self.options.slurm) {
             (WorkerStart::Ssh(host), _) => {
-                let session = SshSession::open(host, &self.options, &self.binaries, self.limit).await?;
+                let session = SshSession::open(host, &self.options, &self.binaries, self.limit).await;
+                let session = session.map_err(|reason| start.with_way_out(reason))?;
                 Ok(match session.lacks {
                     Some(binary) => {
                         format!("{}; it will get runner ({})", session.platform, bytes(binary.size))
@@ -132,8 +133,10 @@ impl Launchers {
                     never = explain => never,
                 };
                 match greeting {
-                    Ok(Some(_)) => Ok(Box::new(stream)),
-                    Ok(None) => Err(format!("its command started no worker: {}", watch.failure().await)),
+                    Ok(Ok(_)) => Ok(Box::new(stream)),
+                    Ok(Err(stdout)) => {
+                        Err(format!("its command started no worker: {}", watch.failure(&stdout).await))
+                    }
                     Err(_) => {
                         Err(watch.last_words().map_or_else(late, |words| format!("{}: {words}", late())))
                     }
@@ -146,9 +149,7 @@ impl Launchers {
                 let mut stream = BufReader::new(stream);
                 let greeting =
                     timeout(self.limit, find_line(&mut stream, &[WORKER])).await.map_err(|_| late())?;
-                greeting
-                    .map(|_| Box::new(stream) as _)
-                    .ok_or_else(|| "it is not the socket of a worker".into())
+                greeting.map(|_| Box::new(stream) as _).map_err(|_| "it is not the socket of a worker".into())
             }
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,
         }

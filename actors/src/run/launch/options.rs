@@ -18,6 +18,30 @@ pub enum WorkerStart {
     Pilot(u32),
 }
 
+/// Parts of the messages with which a worker, or the script that starts it, complains about its directory.
+const STORE_FAULTS: [&str; 5] = [
+    "cannot keep runner in",
+    "cannot use the store",
+    "work.min-free-disk",
+    "No space left",
+    "quota exceeded",
+];
+
+impl WorkerStart {
+    /// Adds the setting that helps to the reason why a worker is not used, if its directory is at fault.
+    pub fn with_way_out(&self, reason: String) -> String {
+        let key = match self {
+            Self::Ssh(_) => "launch.ssh.store",
+            Self::Command(_) | Self::Socket(_) => "the worker's --store",
+            Self::Pilot(_) => "launch.slurm.store",
+        };
+        if STORE_FAULTS.iter().any(|fault| reason.contains(fault)) {
+            return format!("{reason}; set {key} to a directory that has room and where programs can run");
+        }
+        reason
+    }
+}
+
 /// What all workers of a run share.
 #[derive(Clone, Debug, Default)]
 pub struct LaunchOptions {
@@ -101,6 +125,13 @@ impl FromStr for SshHost {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_full_disk_is_told_with_the_setting_that_names_another() {
+        let told = WorkerStart::Pilot(1).with_way_out("Disk quota exceeded (os error 122)".into());
+        assert!(told.contains("; set launch.slurm.store to"), "{told}");
+        assert_eq!(WorkerStart::Pilot(1).with_way_out("its job has failed".into()), "its job has failed");
+    }
 
     #[test]
     fn a_host_has_a_user_a_port_and_jobs() {

@@ -23,6 +23,8 @@ use crate::net::link::Duplex;
 const KEPT: usize = 4096;
 /// The number of lines of it that explain a failure.
 const SHOWN_LINES: usize = 3;
+/// The script of ssh prints this on standard error first. What comes before it, such as a banner, explains no failure.
+const BEGUN: &str = "flotilla-begun\n";
 /// How long a command that has closed its output may take to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -114,27 +116,35 @@ pub(super) async fn output(
         .await
         .map_err(|_| format!("no answer in {} s", limit.as_secs()))?
         .map_err(|error| error.to_string())?;
-    let words = watch.failure().await;
-    match locked(&watch.state).status {
+    let words = watch.failure(&[]).await;
+    match watch.status() {
         Some(status) if status.success() => Ok([String::from_utf8_lossy(&bytes).into_owned(), words]),
         _ => Err(words),
     }
 }
 
 impl CommandWatch {
-    /// Returns why a command has closed its output: its last words, or else how it ended.
-    pub(super) async fn failure(&mut self) -> String {
+    /// Returns why a command has closed its output: its last words there (`stdout`) and on standard error, or else how it
+    /// ended.
+    pub(super) async fn failure(&mut self, stdout: &[u8]) -> String {
         let _ = timeout(EXIT_TIMEOUT, self.ended.changed()).await;
-        let status = locked(&self.state).status;
-        self.last_words().unwrap_or_else(|| match status {
-            Some(status) => format!("it ended ({status}) without a message"),
-            None => "its output is not that of `runner worker`".into(),
-        })
+        match (self.last_words(), last_lines(stdout), self.status()) {
+            (Some(error), Some(output), _) => format!("{error}; {output}"),
+            (Some(words), None, _) | (None, Some(words), _) => words,
+            (None, None, Some(status)) => format!("it ended ({status}) without a message"),
+            (None, None, None) => "its output is not that of `runner worker`".into(),
+        }
+    }
+
+    /// Returns how the command has ended, if it has.
+    pub(super) fn status(&self) -> Option<ExitStatus> {
+        locked(&self.state).status
     }
 
     /// Returns the last lines of standard error as one line.
     pub(super) fn last_words(&self) -> Option<String> {
-        last_lines(&locked(&self.state).stderr)
+        let state = locked(&self.state);
+        last_lines(String::from_utf8_lossy(&state.stderr).rsplit(BEGUN).next()?.as_bytes())
     }
 }
 

@@ -29,16 +29,29 @@ const SEND: &str = "flotilla-send";
 /// The maximum time to connect and log in. By itself, ssh waits two minutes for a machine that is off.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the host runs. The login shell may be csh or fish, so this is one line without `'`, `!` and `\`. A program gets
-/// its name only once it is complete. Those that were not used for a month are removed.
-const SCRIPT: &str = r#"sh -c 'echo; echo flotilla-host $(uname -sm); read -r name size jobs store || exit 0;
- d=${XDG_CACHE_HOME:-$HOME/.cache}/flotilla/bin; f=$d/$name;
- whole() { [ $(wc -c <"$1") -eq $size ]; };
- if [ -x "$f" ] && whole "$f"; then touch "$f"; else
- mkdir -p "$d" || exit; find "$d" -name "runner-*" -mtime +30 -exec rm -f {} + 2>/dev/null;
+/// The exit code of ssh for an error of its own.
+const SSH_ERROR: i32 = 255;
+
+/// What the host runs. The login shell may be csh or fish, so this is one line without `'`, `!` and `\`.
+///
+/// The program is kept in the store, if one is named, because the home may be unusable. It gets its name only once it is
+/// complete, and that name ends in its checksum, so a copy that was damaged later is sent again. BusyBox may lack
+/// `cksum`. Programs that were not used for a month are removed.
+const SCRIPT: &str = r#"sh -c 'echo flotilla-begun >&2; echo; echo flotilla-host $(uname -sm);
+ read -r name size jobs store || { echo "ssh gives the command no input (StdinNull, -n)" >&2; exit 1; };
+ case $store in "~" | "~/"*) store=$HOME${store#?};; esac;
+ d=${store:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla}/bin; new=$d/$name.$$;
+ whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq $size ]; };
+ named() { echo "$d/$name-$({ cksum || md5sum; } <"$1" 2>/dev/null | tr -cd 0-9a-f)"; };
+ run() { touch "$1" 2>/dev/null; exec "$1" --subcommand=worker --jobs=$jobs ${store:+"--store=$store"}; };
+ fail() { rm -f "$new" 2>/dev/null; echo "cannot keep runner in $d$1" >&2; exit 1; };
+ for f in "$d/$name"-*; do whole "$f" && [ "$f" = "$(named "$f")" ] && run "$f"; done;
+ (umask 066; mkdir -p "$d" && touch "$new" && chmod 755 "$new") || fail;
+ [ -x "$new" ] || fail ": programs cannot run there (noexec)";
+ find "$d" -name "runner-*" -mtime +30 -exec rm -f {} + 2>/dev/null;
  echo flotilla-send;
- head -c $size >"$f.$$" && whole "$f.$$" && chmod 755 "$f.$$" && mv -f "$f.$$" "$f" || { rm -f "$f.$$"; exit 1; }; fi;
- exec "$f" --subcommand=worker --jobs=$jobs ${store:+"--store=$store"}'"#;
+ head -c $size >"$new" && whole "$new" && f=$(named "$new") && mv -f "$new" "$f" || fail;
+ run "$f"'"#;
 
 /// A host that has said whether it has the program.
 pub(super) struct SshSession {
@@ -63,7 +76,7 @@ impl SshSession {
             .map_err(|error| error.to_string())?;
         let mut session =
             Self { stream, watch, limit: limit.min(LOGIN_TIMEOUT), platform: String::new(), lacks: None };
-        let (_, uname) = session.line(&[HOST]).await.map_err(|words| explained(words, host))?;
+        let uname = session.logged_in().await.map_err(|words| explained(words, host))?;
         (session.limit, session.platform) = (limit, platform(&uname));
         let binary = binaries.of(&session.platform).await?;
         let (jobs, store) =
@@ -104,10 +117,22 @@ impl SshSession {
         Ok(self.stream)
     }
 
+    /// Waits for the first line of the script. Returns the output of `uname` in it.
+    async fn logged_in(&mut self) -> Result<String, String> {
+        match self.line(&[HOST]).await {
+            Ok((_, uname)) => Ok(uname),
+            // A banner may be all that was printed, and would be no reason by itself.
+            Err(words) if self.watch.status().is_some_and(|status| status.code() != Some(SSH_ERROR)) => {
+                Err(format!("the login ended without running the command: {words}"))
+            }
+            Err(words) => Err(words),
+        }
+    }
+
     async fn line(&mut self, words: &[&'static str]) -> Result<(&'static str, String), String> {
         match timeout(self.limit, find_line(&mut self.stream, words)).await {
-            Ok(Some(line)) => Ok(line),
-            Ok(None) => Err(self.watch.failure().await),
+            Ok(Ok(line)) => Ok(line),
+            Ok(Err(stdout)) => Err(self.watch.failure(&stdout).await),
             Err(_) => Err(self.late()),
         }
     }
@@ -115,7 +140,7 @@ impl SshSession {
     async fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
         match timeout(self.limit, self.stream.write_all(bytes)).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(self.watch.failure().await),
+            Ok(Err(_)) => Err(self.watch.failure(&[]).await),
             Err(_) => Err(self.late()),
         }
     }

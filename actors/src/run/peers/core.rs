@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::amount::bytes;
 use flotilla_messages::{Fingerprint, PeerPart};
 
-use crate::run::proxy::Target;
+use crate::run::proxy::{Reach, Target};
 use crate::run::scheduler::Candidates;
 
 /// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
@@ -457,6 +457,10 @@ impl Core {
             self.deserted.filter(|_| has_nobody).map(|then| self.wait.saturating_sub(since(then)));
         let Some(peer) = self.peers.get_mut(number) else { return };
         let (name, key) = (peer.target.name.clone(), peer.target.key);
+        let reason = match &peer.target.reach {
+            Reach::Worker(start) => start.with_way_out(reason),
+            _ => reason,
+        };
         // The proxy may have ended before it learnt of that.
         let trusted = !key.is_some_and(|key| self.distrusted.contains(&key));
         if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MOST_RESCANS {

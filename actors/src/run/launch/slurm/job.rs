@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use crate::content::digest_of;
 use crate::execution::marker::RunId;
 use crate::net::link::find_line;
 use crate::net::pilot::PilotFile;
@@ -26,16 +27,24 @@ const BINARY_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// The reaper of the job, with the directory and the arguments of `sbatch`. It submits the job itself, so there is no
 /// moment in which the death of the runner would leave it behind. It cancels the job when its input ends.
+///
+/// Sites wrap `sbatch` in scripts that print more, drop `--parsable`, or fail after the submission. So the id may be on any
+/// line, in either form. If there are several, none is taken: it may be that of another job.
 const REAPER: &str = r#"
 trap '' HUP INT TERM PIPE
 dir=$1; shift
-unset SBATCH_WAIT
-if job=$(sbatch "$@" </dev/null); then
-  job=$(echo "$job" | tail -n 1)
+said=$(sbatch "$@" </dev/null); status=$?
+job=$(printf '%s\n' "$said" | sed -nE -e 's/ on cluster /;/' \
+  -e 's/^[[:space:]]*([0-9]+(;[[:alnum:]_.-]+)?)[[:space:]]*$/\1/p' \
+  -e 's/.*Submitted batch job ([0-9]+(;[[:alnum:]_.-]+)?).*/\1/p' | sort -u)
+if [ $(echo "$job" | wc -w) -eq 1 ]; then
   echo "flotilla-job $job"
   read -r _
   case $job in *';'*) set -- "--clusters=${job#*;}" "${job%%;*}" ;; *) set -- "$job" ;; esac
-  for pause in 2 10 60 300 0; do [ -z "$job" ] || scancel --quiet "$@" && break; sleep $pause; done
+  for pause in 2 10 60 300 0; do scancel --quiet "$@" && break; sleep $pause; done
+else
+  printf '%s\n' "$said"
+  [ $status -ne 0 ] || echo "cannot tell the id of the job: find it with squeue, and cancel it with scancel"
 fi
 rm -rf "$dir" || { exec >&- 2>&-; sleep 30; rm -rf "$dir"; }
 "#;
@@ -83,8 +92,7 @@ impl SlurmJob {
             let _ = fs::remove_dir_all(&dir);
             return Err(format!("cannot write to {}: {error}", dir.display()));
         }
-        let mut argv: Vec<OsString> =
-            ["/bin/sh", "-c", REAPER, "flotilla-slurm-reaper"].map(Into::into).into();
+        let mut argv = with_plain_environment(&["/bin/sh", "-c", REAPER, "flotilla-slurm-reaper"]);
         argv.extend([dir.clone().into()].into_iter().chain(arguments(options)));
         let logs = format!("--output={}/%a.log", dir.display().to_string().replace('%', "%%"));
         argv.extend([
@@ -97,9 +105,8 @@ impl SlurmJob {
         let (mut reaper, mut watch) =
             process::start(program, argv).await.map_err(|error| error.to_string())?;
         match find_line(&mut reaper, &["flotilla-job"]).await {
-            Some((_, id)) if id.is_empty() => Err("sbatch printed no id: cancel its job with scancel".into()),
-            Some((_, id)) => Ok(Self { id, dir, reaper }),
-            None => Err(watch.failure().await),
+            Ok((_, id)) => Ok(Self { id, dir, reaper }),
+            Err(stdout) => Err(watch.failure(&stdout).await),
         }
     }
 
@@ -124,6 +131,21 @@ pub(in crate::run::launch) async fn check(options: &SlurmOptions, program: &Path
     ))
 }
 
+/// Returns a command without the user's variables that hide a job from `squeue` and `scancel`, delay its id, or divert its
+/// log. Other variables of `sbatch` stay: sites choose the account and the partition with them.
+pub(super) fn with_plain_environment(words: &[&str]) -> Vec<OsString> {
+    let mut argv = vec!["env".into()];
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        let is_filter = text.starts_with("SQUEUE_") || text.starts_with("SCANCEL_");
+        if is_filter || name == "SBATCH_WAIT" || name == "SBATCH_ERROR" {
+            argv.extend(["-u".into(), name]);
+        }
+    }
+    argv.extend(words.iter().map(OsString::from));
+    argv
+}
+
 /// The user's arguments may replace the first of ours, but not the last.
 fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
     let array = format!("--array=1-{}", options.pilots);
@@ -143,10 +165,11 @@ fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Re
     file.write(&dir.join("token"))
 }
 
-/// Copies a program to where the nodes can run it, unless it is there. It may be rebuilt while pilots wait.
+/// Copies a program to where the nodes can run it, unless a sound copy is there. It may be rebuilt while pilots wait.
 fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let path = dir.join(&binary.name);
-    if path.metadata().is_ok_and(|found| found.len() == binary.size) {
+    let content = File::open(&path).and_then(|mut file| digest_of(&mut file));
+    if content.is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
         let _ = File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
         return Ok(path);
     }

@@ -120,7 +120,7 @@ impl Pilots {
             };
             let greeted = async {
                 let mut stream = BufReader::new(securing.await.map_err(|end| end.to_string())?.stream);
-                let (_, number) = find_line(&mut stream, &[WORKER]).await.ok_or("it did not greet")?;
+                let (_, number) = find_line(&mut stream, &[WORKER]).await.map_err(|_| "it did not greet")?;
                 Ok::<_, String>((number.parse().unwrap_or(0), stream))
             };
             let this = Rc::clone(self);
@@ -139,6 +139,7 @@ impl Pilots {
     /// Finds out which of the awaited pilots have ended.
     async fn watch_queue(&self, program: &Path, id: &str, dir: &Path, tell: &dyn Fn(String)) {
         let (begun, mut told, mut pause) = (Instant::now(), false, PAUSES.0);
+        let mut states = TaskStates::default();
         loop {
             tokio::select! {
                 () = self.wanted.notified() => pause = PAUSES.0,
@@ -148,9 +149,8 @@ impl Pilots {
             if self.state.borrow().awaited.is_empty() {
                 continue;
             }
-            let states = TaskStates::ask(program, id).await;
-            let news = match &states {
-                Ok(states) => states
+            let news = match states.ask(program, id).await {
+                Ok(()) => states
                     .pending()
                     .filter(|(_, why)| *why != "None")
                     .map(|(count, why)| format!("{count} of its pilots still wait ({why})")),
@@ -160,7 +160,6 @@ impl Pilots {
                 told = true;
                 tell(format!("Slurm job {id}: {news}"));
             }
-            let Ok(states) = states else { continue };
             self.change(|state| {
                 let ended =
                     state.awaited.iter().filter_map(|&it| Some((it, explained(states.end_of(it)?, it, dir))));
