@@ -518,8 +518,9 @@ impl Core {
             peer.target.reach.is_awaited() && self.reasons.iter().any(|told| told.ends_with(&reason));
         effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
         // The scheduler has reported the loss of a peer that had joined. A notice is also due if no tests run on this
-        // machine: the other peers may run them all.
-        if !joined && !is_told {
+        // machine: the other peers may run them all. If there are none, the run ends with this reason.
+        let ends_run = self.alone && self.remaining() == 0;
+        if !joined && !is_told && !ends_run {
             effects.push(Effect::Notice(line.clone()));
         }
         self.reasons.extend((!is_told).then_some(line));
@@ -543,12 +544,17 @@ impl Core {
         self.look_whether_any_is_left(effects);
     }
 
+    /// Returns the number of peers that run tests, or may yet.
+    fn remaining(&self) -> usize {
+        let is_out = |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
+        self.peers.iter().filter(|peer| !is_out(peer)).count()
+    }
+
     fn look_whether_any_is_left(&mut self, effects: &mut Vec<Effect>) {
         if !self.alone {
             return;
         }
-        let is_out = |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
-        let peers = self.peers.iter().filter(|peer| !is_out(peer)).count();
+        let peers = self.remaining();
         let candidates = Candidates { peers, reserve: self.has_reserve(), wait: self.wait };
         if peers > 0 && std::mem::replace(&mut self.candidates, candidates) != candidates {
             effects.push(Effect::Candidates(candidates));

@@ -212,6 +212,7 @@ fn without_local_jobs_a_peer_is_dialled_a_few_times_before_the_run_ends() {
     let effects = world.over(Some(KEY), false, true);
     let reason = "no usable peers: bob is not used: reset".to_owned();
     assert_eq!(effects.last(), Some(&Effect::NoneLeft { reason }));
+    assert!(notices(&effects).is_empty(), "the reason is told once");
 }
 
 /// Regression: a run without local jobs ended after seven seconds without peers.
