@@ -151,7 +151,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
             false => None,
         };
         let mut network = find_peers(request, run.history.as_ref()).await?;
-        let options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
+        let mut options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
         let mut files = if settings.sandbox { ReportFiles::guarding(root) } else { ReportFiles::default() };
         let mut reporters = reporters(&mut run, &context, &mut files)?;
         let store = run.history.as_ref().filter(|_| !settings.no_record).map(History::store);
@@ -159,6 +159,9 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         // After the reporters that write the files of failed tests, which the log names.
         reporters.extend(recording.writer.as_ref().map(LogWriter::reporter));
         reporters.extend(network.progress(root));
+        if let Some(peers) = &mut options.peers {
+            peers.inputs.withheld.extend(own_outputs(&files));
+        }
         // Without a reader, a run that writes nothing else is of no use to anybody.
         let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;
         let signals = run.signals;
@@ -200,6 +203,12 @@ pub fn show_peers(
     let request =
         Request { home, settings, tree, root, jobs: jobs(settings)?, writes_expected: false, executors };
     Ok(actix_rt::System::new().block_on(peers::show(request)).unwrap_or(LOST_REPORT))
+}
+
+/// What a run writes, perhaps into the tree. As inputs, these would differ in each run, and the action cache would never hit.
+fn own_outputs(files: &ReportFiles) -> impl Iterator<Item = PathBuf> {
+    let streams = ["/dev/stdout", "/dev/stderr"].map(PathBuf::from);
+    files.paths().chain(streams).chain(cache_directory())
 }
 
 /// The workers and the gateway of a run.

@@ -70,6 +70,25 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
     );
 }
 
+/// Regression: they changed the inputs of the next run, which then found nothing in the action cache.
+#[test]
+fn what_a_run_writes_into_the_tree_is_no_input() {
+    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let launch = format!("{} --store={}", worker(&home), home.path("store").display());
+    let run = || {
+        let mut command = command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]);
+        command.args(["--junitout=junit", "--events=events", "--logfile=test/mjsunit/log"]);
+        command.arg("--json-test-results=json").current_dir(tree.root());
+        command.env("XDG_CACHE_HOME", tree.path("cache"));
+        command.stdout(std::fs::File::create(tree.path("printed")).unwrap());
+        ends(&Ran(command.output().unwrap()), 0, &[]);
+        std::fs::read_to_string(tree.path("printed")).unwrap()
+    };
+    assert!(!run().contains("(nothing sent)"));
+    let second = run();
+    assert!(second.contains("(nothing sent)"), "{second}");
+}
+
 #[test]
 fn a_worker_serves_one_runner_at_a_socket() {
     let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());

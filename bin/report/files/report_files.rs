@@ -85,6 +85,11 @@ impl ReportFiles {
         Arc::clone(&self.delivery)
     }
 
+    /// Returns the paths of the reports.
+    pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
+        self.taken.iter().map(|(path, _)| path.clone())
+    }
+
     /// Returns true if no report goes to a file: standard output then shows everything that the run produces.
     pub fn is_empty(&self) -> bool {
         self.taken.iter().all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))

@@ -25,7 +25,7 @@ pub struct Selection {
     pub chosen: Vec<PathBuf>,
     /// Further files and directories, from anywhere.
     pub placed: Vec<Placed>,
-    /// Files with credentials. They are left out under any of their names.
+    /// Files with credentials, and the files and directories that the run writes. They are left out under any of their names.
     pub withheld: Vec<PathBuf>,
 }
 

@@ -75,7 +75,7 @@ pub(super) struct FoundFile {
 }
 
 /// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
-/// Files with the inode of one of `withheld` are left out. The others go to `batcher` too, if their content is kept.
+/// What has the inode of one of `withheld` is left out. Other files go to `batcher` too, if their content is kept.
 ///
 /// # Errors
 /// The first [`ScanError`] in that order.
@@ -135,6 +135,9 @@ impl Walk<'_> {
 
     /// Lists a directory. What is in it becomes tasks, so that no stack grows with the depth of the tree.
     fn directory<'s>(&'s self, path: &Path, place: &Path, base: &'s Base, scope: &Scope<'s>) {
+        if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&Stat::of(&meta))) {
+            return;
+        }
         let empty = || FoundDirectory { place: place.into(), ..FoundDirectory::default() };
         let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
@@ -153,6 +156,10 @@ impl Walk<'_> {
             let (path, place) = (path.join(&name), place.join(&name));
             scope.spawn(move |scope| self.directory(&path, &place, base, scope));
         }
+    }
+
+    fn is_withheld(&self, stat: &Stat) -> bool {
+        self.withheld.iter().any(|other| (other.dev, other.ino) == (stat.dev, stat.ino))
     }
 
     fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
@@ -195,7 +202,7 @@ impl Walk<'_> {
         let leaf = if kind.is_file() {
             let found = self.file(location)?;
             let ScannedFile { digest, stat, .. } = found.file;
-            if self.withheld.iter().any(|other| (other.dev, other.ino) == (stat.dev, stat.ino)) {
+            if self.is_withheld(&stat) {
                 return Ok(());
             }
             to.files.push(found);
