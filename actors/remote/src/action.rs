@@ -32,8 +32,9 @@ use crate::settings::{CacheUse, RemoteSettings};
 
 /// The static program; see `build.rs`.
 pub const WRAPPER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/program"));
-/// The name of the tree in the input root.
-pub const TREE: &str = "tree";
+/// The name of the tree in the input root. Its path is replaced in the output of tests, and the input root may be `/`, so
+/// this is no word that a test prints by chance.
+pub const TREE: &str = "tree-of-flotilla";
 /// The name of the built-in shell's program there.
 pub const SHELL: &str = "runner";
 /// The time that an action has beyond the limits that the wrapper enforces.
@@ -69,6 +70,8 @@ pub struct Actions {
     inputs: BlobSet,
     /// How often the inputs were sent again, and the right to do so.
     repairs: (Cell<u32>, Mutex<()>),
+    /// Whether the server has failed to look into its action cache.
+    is_cache_closed: Cell<bool>,
 }
 
 impl Actions {
@@ -85,8 +88,9 @@ impl Actions {
             .map_err(internal)??;
         let (tree, mut inputs) = convert(&tree, &files, &server)?;
         let wrapper = inputs.add(&server, WRAPPER);
-        let (shell, repairs) = Default::default();
-        let actions = Self { server, settings, events, tree, wrapper, shell, inputs, repairs };
+        let (shell, repairs, is_cache_closed) = Default::default();
+        let actions =
+            Self { server, settings, events, tree, wrapper, shell, inputs, repairs, is_cache_closed };
         actions.send(&actions.inputs).await?;
         Ok(actions)
     }
@@ -162,9 +166,9 @@ impl Actions {
         let action = self.action(spec, &mut blobs).await?;
         if may_be_cached
             && cache != CacheUse::Off
-            && let Some(result) = server.cached(&server.function.of(&action.encode_to_vec())).await?
+            && let Some(end) = self.cached(&action).await
         {
-            return self.outputs(result, true).await;
+            return Ok(end);
         }
         let action = Action { do_not_cache: cache != CacheUse::On, ..action };
         let request = ExecuteRequest {
@@ -184,6 +188,23 @@ impl Actions {
             error => error,
         })?;
         self.outputs(response.result.unwrap_or_default(), response.cached_result).await
+    }
+
+    /// Returns the result that the action cache has, if it is whole. The cache only saves time, so no error of it counts.
+    async fn cached(&self, action: &Action) -> Option<ActionEnd> {
+        if self.is_cache_closed.get() {
+            return None;
+        }
+        match self.server.cached(&self.server.function.of(&action.encode_to_vec())).await {
+            Ok(result) => self.outputs(result?, true).await.ok(),
+            Err(error) => {
+                if !self.is_cache_closed.replace(true) {
+                    let text = format!("runs all tests, because its action cache cannot be read: {error}");
+                    let _ = self.events.send(GatewayEvent::Notice(text));
+                }
+                None
+            }
+        }
     }
 
     /// Returns the action that may be cached, and adds the blobs that it has of its own.

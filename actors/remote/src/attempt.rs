@@ -42,7 +42,10 @@ impl Attempts {
                 self.planner.command(Step { argv, timeout: PROBE_TIME, ..Step::default() }, is_builtin);
             let failure = match self.output(&spec, false, watch).await {
                 Ok((_, output)) => probe_failure(&name, &output).map(|why| untrusted_text(why, LONG)),
-                Err(RemoteError::Failed(reason)) => Some(reason),
+                Err(RemoteError::Unstarted(reason)) => Some(reason),
+                Err(RemoteError::Failed(reason)) => {
+                    return Err(RemoteError::Refused(format!("the server cannot run an action: {reason}")));
+                }
                 Err(error) => return Err(error),
             };
             if let Some(failure) = failure {
@@ -81,9 +84,14 @@ impl Attempts {
             (Ok(run), _) => {
                 Ok(LeaseResult::Judged(Box::new(Judged::new(case, run))).into_ending(keep_output))
             }
-            (Err(RemoteError::Failed(reason) | RemoteError::Missing(reason)), _) => {
-                Ok(RemoteEnding::Unable { reason })
-            }
+            (
+                Err(
+                    RemoteError::Failed(reason)
+                    | RemoteError::Missing(reason)
+                    | RemoteError::Unstarted(reason),
+                ),
+                _,
+            ) => Ok(RemoteEnding::Unable { reason }),
             (Err(error), _) => Err(error),
         }
     }
@@ -174,7 +182,7 @@ impl Attempts {
             Ending::Signal(signal) => Exit::Signal(signal),
             Ending::Unstarted(_) if cached => return Box::pin(self.output(spec, false, watch)).await,
             Ending::Unstarted(reason) => {
-                return Err(RemoteError::Failed(untrusted_text(paths.rewrite_text(reason), LONG)));
+                return Err(RemoteError::Unstarted(untrusted_text(paths.rewrite_text(reason), LONG)));
             }
         };
         let mut output = Output {

@@ -30,6 +30,8 @@ pub enum Fault {
     Broken,
     /// The stream breaks, and the operation is forgotten.
     Forgotten,
+    /// Streams end without an error and without the result, this many times after the first.
+    Short(u32),
     /// All blobs are evicted before it.
     Evicted,
     /// It ends with this status.
@@ -43,6 +45,10 @@ pub struct DoubleState {
     operations: BTreeMap<String, Operation>,
     /// The faults of the next executions, the last one first.
     pub faults: Vec<Fault>,
+    /// How many more streams of `WaitExecution` end early.
+    short_streams: u32,
+    /// Whether the action cache may not be read.
+    pub denies_cache: bool,
     /// The requests of all executions, with their actions.
     pub executed: Vec<(ExecuteRequest, Action)>,
     /// The number of blobs that arrived compressed: in batches, and by ByteStream.
@@ -203,12 +209,21 @@ impl execution_server::Execution for Double {
         match fault {
             Some(Fault::Broken) => drop(self.state().operations.insert(name, done)),
             Some(Fault::Forgotten) => {}
+            Some(Fault::Short(count)) => {
+                self.state().operations.insert(name, done);
+                self.state().short_streams = count;
+                return answers([Ok(begun)]);
+            }
             _ => return answers([Ok(begun), Ok(done)]),
         }
         answers([Ok(begun), Err(Status::unavailable("restarting"))])
     }
 
     async fn wait_execution(&self, request: Request<WaitExecutionRequest>) -> Answer<Answers<Operation>> {
+        if self.state().short_streams > 0 {
+            self.state().short_streams -= 1;
+            return answers([Ok(Operation { name: request.into_inner().name, ..Operation::default() })]);
+        }
         answers([self
             .state()
             .operations
@@ -220,6 +235,9 @@ impl execution_server::Execution for Double {
 #[async_trait]
 impl action_cache_server::ActionCache for Double {
     async fn get_action_result(&self, request: Request<GetActionResultRequest>) -> Answer<ActionResult> {
+        if self.state().denies_cache {
+            return Err(Status::permission_denied(""));
+        }
         let found = self.state().cache.get(&request.into_inner().action_digest.unwrap().hash).cloned();
         found.map(Response::new).ok_or(Status::not_found(""))
     }

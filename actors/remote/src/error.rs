@@ -30,6 +30,9 @@ pub enum RemoteError {
     /// This request has failed; others may succeed.
     #[error("{0}")]
     Failed(String),
+    /// The server has done its part, but the program of an action does not start on its worker.
+    #[error("{0}")]
+    Unstarted(String),
     /// An input has changed since the scan.
     #[error("{0}")]
     Outdated(String),

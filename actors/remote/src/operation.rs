@@ -42,7 +42,7 @@ impl Server {
         let (mut backoff, mut forgotten) = (Backoff::default(), 0);
         loop {
             let begun = Instant::now();
-            let error = match self.follow(request, watch).await {
+            let error = match self.follow(request, watch, &mut backoff).await {
                 Ok(result) => {
                     watch.name.take();
                     return response(result);
@@ -66,6 +66,7 @@ impl Server {
         &self,
         request: &ExecuteRequest,
         watch: &Watch<'_>,
+        backoff: &mut Backoff,
     ) -> Result<Option<operation::Result>, RemoteError> {
         let mut client = ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER);
         let name = watch.name.borrow().clone();
@@ -78,6 +79,8 @@ impl Server {
             if done {
                 return Ok(result);
             }
+            // Proxies end streams at any time. A server that answers is there, and --peer-timeout limits the wait for it.
+            *backoff = Backoff::default();
             watch.name.replace(Some(name));
             let metadata = metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
             if metadata.is_some_and(|it| it.stage() == execution_stage::Value::Executing) {

@@ -216,7 +216,9 @@ async fn made_files_setup_commands_and_terminals_work() {
 #[tokio::test]
 async fn faults_of_the_server_are_mended_or_are_no_verdict() {
     let mut site = Site::new(Sha256, false);
-    for (fault, executions) in [(Fault::Broken, 1), (Fault::Forgotten, 2), (Fault::Evicted, 1)] {
+    for (fault, executions) in
+        [(Fault::Broken, 1), (Fault::Short(8), 1), (Fault::Forgotten, 2), (Fault::Evicted, 1)]
+    {
         site.double.state().faults.push(fault);
         assert_eq!(site.stdout(script("echo a")).await, "a\n");
         assert_eq!(site.executions(), executions, "{fault:?}");
@@ -244,6 +246,15 @@ async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
             .unwrap_err()
             .contains("does not work there (remote.platform): sh ended with exit code 127")
     );
+    site.double.state().faults.push(Fault::Status(Code::Internal));
+    assert_eq!(
+        site.run(script("")).await.unwrap_err(),
+        "the server cannot run an action: it says Internal: no disk"
+    );
+    fs::write(site.root.path().join("t/sh"), "#!/no/such/loader\n").unwrap();
+    let reason = site.run(script("")).await.unwrap_err();
+    assert!(reason.starts_with("the engine does not work there"), "{reason}");
+    assert!(reason.ends_with("(the file exists, but its interpreter or loader does not)"), "{reason}");
     site.settings.headers.clear();
     assert!(site.run(script("")).await.unwrap_err().starts_with("it refuses the credentials"));
     assert!(
@@ -269,4 +280,16 @@ async fn only_passes_come_from_the_cache_and_only_on_request() {
     }
     fs::write(site.root.path().join("t/small"), "changed").unwrap();
     assert!(!site.judged(script("true")).await.output.cached);
+}
+
+#[tokio::test]
+async fn a_test_runs_if_the_cache_has_lost_its_output_or_may_not_be_read() {
+    let mut site = Site::new(Sha256, false);
+    site.settings.cache = CacheUse::On;
+    site.judged(script("echo a")).await;
+    site.double.state().blobs.retain(|_, bytes| bytes != b"a\n");
+    assert_eq!(site.stdout(script("echo a")).await, "a\n");
+    site.double.state().denies_cache = true;
+    assert_eq!(site.stdout(script("echo a")).await, "a\n");
+    assert_eq!(site.executions(), 3);
 }

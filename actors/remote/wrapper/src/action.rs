@@ -42,14 +42,16 @@ fn in_temporary_directory(words: &[String]) -> io::Result<()> {
 
 fn run(words: &[String], root: &Path, tmp: &Path) -> io::Result<()> {
     let [root_text, tmp_text] = [root, tmp].map(|path| path.to_string_lossy().into_owned());
-    let words = words.iter().map(|word| word.replace(ROOT, &root_text).replace(TMP, &tmp_text));
+    // In a sandbox the input root may be `/`, and a path that begins with `//` would show in the output of tests.
+    let prefix = root_text.trim_end_matches('/');
+    let words = words.iter().map(|word| word.replace(ROOT, prefix).replace(TMP, &tmp_text));
     let plan =
         Plan::read(words).ok_or_else(|| io::Error::other("this program is started by `runner --remote`"))?;
     let made = tmp.join(MADE);
     fs::create_dir(tmp.join(TEST_DIR)).and_then(|()| fs::create_dir(&made))?;
     for file in fs::read_dir(MADE).into_iter().flatten() {
         let file = file?;
-        fs::write(made.join(file.file_name()), replaced(&fs::read(file.path())?, ROOT, &root_text))?;
+        fs::write(made.join(file.file_name()), replaced(&fs::read(file.path())?, ROOT, prefix))?;
     }
     for path in plan.links.iter().map(Path::new) {
         let link = made.join(path.file_name().unwrap_or_default());

@@ -138,7 +138,9 @@ pub fn become_command(words: &[String]) -> io::Error {
     let mut command = Command::new(program);
     command.args(args).env_clear().envs(step.env.iter().cloned()).current_dir(&plan.directory);
     let error = prepare(step).map_or_else(io::Error::from, |()| command.exec());
-    let _ = fs::write(file, format!("cannot start {program}: {error}"));
+    let lacks_loader = error.kind() == io::ErrorKind::NotFound && Path::new(program).exists();
+    let hint = if lacks_loader { " (the file exists, but its interpreter or loader does not)" } else { "" };
+    let _ = fs::write(file, format!("cannot start {program}: {error}{hint}"));
     error
 }
 
