@@ -38,7 +38,7 @@ pub fn ends(ran: &Ran, code: i32, texts: &[&str]) {
 pub fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
     let bad = Fixture::with(&[
         ("passes", "echo fine"),
-        ("fails", r"printf 'out\377\0\n'; echo $0 >&2; exit 3"),
+        ("fails", r"printf 'out\377\0\n'; echo $0 a/tree >&2; exit 3"),
         ("exits-139", "exit 139"),
         ("crashes", "echo last words; kill -SEGV $$"),
         ("interrupted", "kill -INT $$"),

@@ -5,6 +5,8 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+#[cfg(feature = "remote")]
+mod buildbox;
 mod checks;
 mod launch;
 #[cfg(feature = "remote")]

@@ -132,6 +132,13 @@ start_server() {
   await listens 10.77.0.11 50051
 }
 
+# start_buildbox DIR [OPTION...]: BuildBox from that directory, at 127.0.0.1:50061. Its actions see only their inputs, and
+# what the options mount.
+start_buildbox() {
+  PATH=$1:$PATH buildbox-casd --bind 127.0.0.1:50061 --buildbox-run "$1/buildbox-run" "${@:2}" "$dir/buildbox" &
+  await listens 127.0.0.1 50061
+}
+
 while read -r line; do
   echo "+ $line"
   if eval "$line" </dev/null 3>&-; then echo ok >&3; else echo failed >&3; fi
