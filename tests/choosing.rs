@@ -194,6 +194,21 @@ fn tests_whose_files_changed_can_be_selected() {
     assert_eq!(listed(&tree, &["own", "-E", "changed(HEAD~1) and not changed(HEAD)"]), "own/new own/y");
 }
 
+#[test]
+fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
+    let (tree, outer) = (tree(), Fixture::new());
+    support::copy(&tree.root(), &outer.path("engine"));
+    for words in [&["init", "-q"][..], &["add", "."], &["commit", "-q", "-m", "all"]] {
+        git(&outer.root(), words);
+    }
+    outer.file("engine/test/mjsunit/a.js", "exit 0 # changed");
+    let mut command =
+        outer.command(&["--root=engine", "--variants=default", "--list", "mjsunit", "-E", "changed(HEAD)"]);
+    command.current_dir(outer.root()).env("GIT_DIR", outer.path(".git")).env("GIT_INDEX_FILE", ".git/index");
+    let ran = Ran(command.output().unwrap());
+    assert_eq!(ran.stdout(), "mjsunit/a (default)\n", "{}", ran.all());
+}
+
 /// Regression: edits behind a link, in a submodule, and in repositories within the tree were missed.
 #[test]
 fn changes_in_other_repositories_and_behind_links_are_found() {

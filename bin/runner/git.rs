@@ -8,6 +8,18 @@ use std::process::Command;
 /// Lists files that are not tracked, each ended by a NUL.
 const UNTRACKED: [&str; 4] = ["ls-files", "--others", "--exclude-standard", "-z"];
 
+/// The variables that git sets for its hooks. They are about one repository and its working directory, while tests may be
+/// in other directories, and in repositories within it.
+const OF_ONE_REPOSITORY: [&str; 7] = [
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_PREFIX",
+    "GIT_COMMON_DIR",
+    "GIT_OBJECT_DIRECTORY",
+    "GIT_ALTERNATE_OBJECT_DIRECTORIES",
+];
+
 /// Returns the absolute paths of the files in the repository of `dir` that differ from those of a revision, including
 /// deleted and untracked ones, but not ignored ones.
 ///
@@ -99,7 +111,11 @@ fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 
 
 /// Runs git in a directory and returns what it prints.
 fn git(dir: &Path, words: &[impl AsRef<OsStr>]) -> Result<Vec<u8>, String> {
-    let run = Command::new("git").arg("-C").arg(dir).args(words).output();
+    let mut command = Command::new("git");
+    for variable in OF_ONE_REPOSITORY {
+        command.env_remove(variable);
+    }
+    let run = command.arg("-C").arg(dir).args(words).output();
     let output = run.map_err(|error| format!("cannot run git: {error}"))?;
     if output.status.success() {
         return Ok(output.stdout);
