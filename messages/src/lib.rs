@@ -49,6 +49,7 @@ pub mod content;
 pub mod datagram;
 pub mod denial;
 pub mod event;
+pub mod file_times;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod for_tests;

@@ -21,6 +21,7 @@ use super::status::OwnActivity;
 use super::work::{self, ClientLoad, StopWork, SweepInputs, WorkDependencies, WorkHandler, WorkSettings};
 use crate::execution::confine::guest_user;
 use crate::execution::limits::JobLimits;
+use crate::kit::lock_error;
 use crate::kit::{DeathWatch, host_name};
 use crate::net::link::{self, ByteStream, Duplex, Link, PrivateSocket, broke, greet};
 use crate::net::pilot::{PilotError, PilotFile};
@@ -126,7 +127,7 @@ async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
             Ok(()) => return Ok((part, lock)),
             Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(LOCK_RETRY).await,
             Err(TryLockError::WouldBlock) => number += 1,
-            Err(TryLockError::Error(error)) => return Err(error),
+            Err(TryLockError::Error(error)) => return Err(lock_error(error)),
         }
     }
 }

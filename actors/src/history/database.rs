@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
-use rustix::fs::{FlockOperation, Mode, OFlags, flock};
+use rustix::fs::{FlockOperation, Mode, OFlags, fcntl_lock, flock};
 
 use super::planted::guarded;
+use crate::kit::means_no_locks;
 
 /// The format of a kind of file.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +60,12 @@ pub enum DatabaseError {
         /// The file.
         path: PathBuf,
     },
+    /// The file system has no locks, without which SQLite cannot keep the file intact.
+    #[error("the file system of {} has no file locks", path.display())]
+    NoLocks {
+        /// The file.
+        path: PathBuf,
+    },
     /// The file is not a database, or a damaged one.
     #[error("{} is damaged: {source}", path.display())]
     Damaged {
@@ -96,6 +103,10 @@ impl DatabaseError {
             | rusqlite::Error::InvalidColumnType(..) => Self::Damaged { path, source },
             rusqlite::Error::SqliteFailure(error, _) => match error.code {
                 ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt => Self::Damaged { path, source },
+                // SQLite takes a lock that cannot be had for one that is held.
+                ErrorCode::DatabaseBusy | ErrorCode::SystemIoFailure if lacks_locks(&path) => {
+                    Self::NoLocks { path }
+                }
                 ErrorCode::DatabaseBusy
                 | ErrorCode::DatabaseLocked
                 | ErrorCode::FileLockingProtocolFailed => Self::Locked { path },
@@ -296,9 +307,7 @@ pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>,
     };
     // Two processes may have found the damage. The second must not rename the file that the first has created since.
     let guard = with(path, ".lock");
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let lock = rustix::fs::open(&guard, flags, Mode::from_raw_mode(0o666)).map_err(io::Error::from);
-    let lock = File::from(lock.map_err(io(&guard))?);
+    let lock = open_guard(&guard).map_err(io(&guard))?;
     patient_lock(&lock).map_err(io(&guard))?;
     if is_whole(path, schema) {
         return Ok(None);
@@ -313,6 +322,22 @@ pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>,
     let _ = fs::rename(with(path, "-wal"), with(&aside, "-wal"));
     let _ = fs::remove_file(with(path, "-shm"));
     Ok(Some(aside))
+}
+
+/// Opens a file beside the database that is only there to be locked.
+fn open_guard(guard: &Path) -> io::Result<File> {
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(guard, flags, Mode::from_raw_mode(0o666))?.into())
+}
+
+/// Whether the file system of a database has no locks. The database itself must not be opened to find out: to close it
+/// would release the locks of this process.
+fn lacks_locks(path: &Path) -> bool {
+    let probe = with(path, ".probe");
+    let Ok(file) = open_guard(&probe) else { return false };
+    let locked = fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive);
+    let _ = fs::remove_file(&probe);
+    locked.is_err_and(|error| means_no_locks(&error.into()))
 }
 
 /// Waits for the lock, but not for ever: its holder only renames a file.

@@ -84,8 +84,9 @@ const WRITE: &str = "INSERT OR REPLACE INTO results VALUES \
 /// Adds a configuration unless it is there, and returns its id.
 const CONFIGURATION: &str =
     "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
-/// The time in seconds to keep results after the test's last run: older ones say little about the current test.
-const RETENTION_SECONDS: u64 = 90 * 24 * 60 * 60;
+/// The number of days to keep results after the test's last run: older ones say little about the current test. Only days
+/// with runs count, so a clock that jumps ahead costs one day.
+const RETENTION_DAYS: i64 = 90;
 /// The minimum time in seconds between two searches for old results: a day.
 const UPKEEP: u64 = 24 * 60 * 60;
 
@@ -121,12 +122,12 @@ impl HistoryDb {
         Ok(Some(Self { path, connection, configuration, number, build: 0 }))
     }
 
-    /// Sets the engine of new results. Its files are read only if their paths, sizes or times are new.
+    /// Sets the engine of new results. Its files are read unless their times prove that they are known.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file of the history cannot be used.
     pub fn set_engine(&mut self, engine: &EngineFiles) -> Result<(), DatabaseError> {
-        let stamp = engine.stamp().cast_signed();
+        let stamp = engine.lasting_stamp().map(u64::cast_signed);
         let digest = || {
             let known =
                 self.connection.query_row("SELECT digest FROM engines WHERE stamp = ?1", [stamp], |row| {
@@ -135,12 +136,12 @@ impl HistoryDb {
             if let Some(digest) = known.optional()? {
                 return Ok(digest.cast_unsigned());
             }
-            let digest = if stamp == 0 { Ok(0) } else { engine.digest() };
+            let digest = if engine.0.is_empty() { Ok(0) } else { engine.digest() };
             let digest = digest.unwrap_or_else(|error| {
                 log::info!("cannot tell builds of the engine apart: {error}");
                 0
             });
-            if digest != 0 {
+            if let Some(stamp) = stamp.filter(|_| digest != 0) {
                 let values = [stamp, digest.cast_signed()];
                 self.connection.execute("INSERT OR REPLACE INTO engines VALUES (?1, ?2)", values)?;
             }
@@ -306,7 +307,7 @@ impl HistoryDb {
         write().map_err(|source| DatabaseError::of(path, source))
     }
 
-    /// Deletes tests that have not run for ninety days, in all configurations; at most once a day. `now` is in seconds
+    /// Deletes tests that have not run on the last ninety days with runs, in all configurations; at most once a day. `now` is in seconds
     /// since 1970. Returns whether it searched for them.
     ///
     /// # Errors
@@ -315,13 +316,23 @@ impl HistoryDb {
         let Self { path, connection, .. } = self;
         let mut prune = || {
             let due: i64 = now.saturating_sub(UPKEEP).cast_signed();
-            let pruned: i64 = connection.query_row("SELECT pruned FROM upkeep", [], |row| row.get(0))?;
+            let pruned: i64 =
+                connection.query_row("SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1", [], |row| {
+                    row.get(0)
+                })?;
             // A clock that was ahead for a while must not postpone this for ever.
             if pruned > due && pruned <= now.cast_signed() {
                 return Ok(false);
             }
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            let oldest = now.saturating_sub(RETENTION_SECONDS).cast_signed();
+            // The table has a row for each of the last days with runs.
+            transaction.execute("INSERT INTO upkeep VALUES (?1)", [now.cast_signed()])?;
+            let days_gone = transaction
+                .execute("DELETE FROM upkeep WHERE rowid < last_insert_rowid() - ?1", [RETENTION_DAYS])?;
+            let oldest: i64 = match days_gone {
+                0 => 0,
+                _ => transaction.query_row("SELECT min(pruned) FROM upkeep", [], |row| row.get(0))?,
+            };
             let gone = transaction.execute("DELETE FROM results WHERE last_run < ?1", [oldest])?
                 + transaction.execute("DELETE FROM unrun WHERE since < ?1", [oldest])?;
             if gone > 0 {
@@ -340,7 +351,6 @@ impl HistoryDb {
                 )?;
                 log::info!("removed {gone} results of tests that have not run for 90 days");
             }
-            transaction.execute("UPDATE upkeep SET pruned = ?1", [now.cast_signed()])?;
             transaction.commit()?;
             Ok(true)
         };

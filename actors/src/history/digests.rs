@@ -11,7 +11,7 @@ use flotilla_messages::TestContent;
 use flotilla_messages::inputs::{Digest, Hasher};
 
 use crate::content::digest_of;
-use crate::kit::{nanoseconds, unix_nanos};
+use crate::kit::{has_reliable_times, nanoseconds, unix_nanos};
 
 /// Maximum number of digests to remember. Tests that share files run one after the other.
 const REMEMBERED: usize = 4096;
@@ -72,6 +72,21 @@ impl EngineFiles {
             hasher.update(format!("{} {} {time};", file.display(), metadata.len()).as_bytes());
         }
         if self.0.is_empty() { 0 } else { number(&hasher.digest()) }
+    }
+
+    /// Returns a number that changes whenever the content of a file does, also between runs; `None` if the times of a
+    /// file cannot prove that.
+    pub fn lasting_stamp(&self) -> Option<u64> {
+        let (mut hasher, now) = (Hasher::new(), unix_nanos());
+        for file in &self.0 {
+            let metadata = file.metadata().ok()?;
+            let changed = nanoseconds(metadata.ctime(), metadata.ctime_nsec());
+            if !has_reliable_times(file, changed, now) {
+                return None;
+            }
+            hasher.update(format!("{} {} {changed};", metadata.dev(), metadata.ino()).as_bytes());
+        }
+        Some(number(&hasher.digest()))
     }
 
     /// Returns a number that identifies the files by their content. Reads them all.

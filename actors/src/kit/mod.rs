@@ -9,6 +9,7 @@
 //! | `owner` | whether a file belongs to another user |
 //! | `disk` | [`DiskSpace`]: the free space of a disk; private directories |
 //! | `endpoint` | [`Endpoint`]: a TCP address or a unix socket |
+//! | `file_system` | what some file systems lack: reliable times, locks |
 //! | `rate_limit` | limits how often something may happen |
 //! | `runtime` | whether the runtime of an arbiter still exists |
 //! | `shell` | what actors around pure cores have in common: a timer, effects |
@@ -20,6 +21,7 @@ mod clock;
 mod death_watch;
 mod disk;
 mod endpoint;
+mod file_system;
 mod open_files;
 mod owner;
 pub(crate) mod rate_limit;
@@ -34,5 +36,6 @@ pub use death_watch::{ActorDied, DeathWatch, Watched};
 pub use disk::DiskSpace;
 pub(crate) use disk::make_directory;
 pub use endpoint::Endpoint;
+pub(crate) use file_system::{has_reliable_times, lock_error, means_no_locks};
 pub use open_files::allow_descriptors;
 pub use owner::other_owner;

@@ -1,8 +1,6 @@
 //! Files that keep what was read from a tree for later runs, and the stamps that tell whether that is still valid.
 //!
-//! What was read is valid while its source has the same stamp. A source that was changed in the two seconds before is not
-//! settled, because it could change again within one step of the file system's clock. The digests of inputs follow the same
-//! rule.
+//! What was read is valid while its source has the same stamp. Only files whose [times are reliable](file_times) have one.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,14 +8,12 @@ use std::io;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use flotilla_messages::file_times;
 use flotilla_messages::inputs::Digest;
 use rustix::fs::Stat;
 use rustix::process::{Resource, getrlimit};
 
 use crate::syntax::read::read;
-
-/// The minimum age of a change in seconds, not counting the current one.
-const SETTLED: i64 = 2;
 
 /// Returns a hash that is stable across runs, but not across builds.
 pub fn hash(value: impl Hash) -> u64 {
@@ -26,16 +22,14 @@ pub fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Returns a hash of the metadata that change with a file.
-pub fn stamp(it: &Stat) -> u64 {
-    let times = ([it.st_mtime, it.st_ctime], [it.st_mtime_nsec, it.st_ctime_nsec]);
-    hash((it.st_dev, it.st_ino, it.st_size, it.st_mode, times))
-}
-
-/// Whether every change of a file after `now` will change its stamp. `now` must be from before its metadata were read.
-pub fn is_settled(it: &Stat, now: SystemTime) -> bool {
-    let now = now.duration_since(UNIX_EPOCH).ok().and_then(|now| i64::try_from(now.as_secs()).ok());
-    now.is_some_and(|now| it.st_mtime.max(it.st_ctime) < now - SETTLED)
+/// Returns a hash of the metadata that change with a file; `None` if a change after `now` might not change them. `now` must
+/// be from before the metadata were read, and `file_system` is the `f_type` of `statfs`.
+#[allow(clippy::unnecessary_cast, reason = "the types of these fields differ between architectures")]
+pub fn stamp(it: &Stat, file_system: u32, now: SystemTime) -> Option<u64> {
+    let now = i64::try_from(now.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
+    let changed = (it.st_ctime as i64).saturating_mul(1_000_000_000).saturating_add(it.st_ctime_nsec as i64);
+    file_times::are_reliable(file_system, changed, now)
+        .then(|| hash((it.st_dev, it.st_ino, it.st_size, changed)))
 }
 
 /// Returns the text that was saved; `None` if the file is missing or damaged.

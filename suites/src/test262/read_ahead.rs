@@ -1,6 +1,6 @@
 //! Reads the frontmatter of many tests at once, and keeps it in a file for the next listing.
 //!
-//! The [file](crate::kit::cache_file) has a line for each test: its name, its stamp if it was settled, and its facts.
+//! The [file](crate::kit::cache_file) has a line for each test: its name, its stamp if it has one, and its facts.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -10,10 +10,10 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use flotilla_messages::{Negative, Phase};
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, open, statat};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, fstat, fstatfs, open, statat};
 
 use super::frontmatter::Frontmatter;
-use crate::kit::cache_file::{hash, is_settled, load, save, stamp};
+use crate::kit::cache_file::{hash, load, save, stamp};
 use crate::kit::parallel::map_in_parallel;
 use crate::syntax::read::read;
 
@@ -59,9 +59,11 @@ impl ReadAhead {
             let mut opened = OpenDirectory::default();
             fit_in_a_line.filter_map(|name| new_line(name, &mut opened)).collect::<String>()
         });
-        let before = all.text.len();
-        all.extend(outdated.concat());
-        if let Some(file) = file.filter(|_| all.text.len() > before) {
+        let outdated = outdated.concat();
+        let has_stamp = |line: &str| line.split('\t').nth(1).is_some_and(|stamp| !stamp.is_empty());
+        let is_worth_saving = outdated.lines().any(has_stamp);
+        all.extend(outdated);
+        if let Some(file) = file.filter(|_| is_worth_saving) {
             // Sorted, so that the next listing finds neighbours in the processor's cache.
             let mut lines: Vec<&str> = all.lines.values().map(|range| &all.text[range.clone()]).collect();
             lines.sort_unstable();
@@ -97,18 +99,33 @@ impl ReadAhead {
 
 /// The directory of the latest test. Neighbours share it, and the kernel need not walk its path again.
 #[derive(Default)]
-struct OpenDirectory(Option<(String, OwnedFd)>);
+struct OpenDirectory(Option<TestDirectory>);
+
+struct TestDirectory {
+    name: String,
+    descriptor: OwnedFd,
+    device: u64,
+    file_system: u32,
+}
 
 impl OpenDirectory {
-    /// Returns the metadata of a regular file below `dir`.
-    fn stat(&mut self, dir: &Path, file: &str) -> Option<Stat> {
+    /// Returns the stamp of a regular file below `dir`, if it has one.
+    fn stamp(&mut self, dir: &Path, file: &str) -> Option<u64> {
         let (parent, name) = file.rsplit_once('/').unwrap_or(("", file));
-        if self.0.as_ref().is_none_or(|(open, _)| open != parent) {
+        if self.0.as_ref().is_none_or(|open| open.name != parent) {
             let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-            self.0 = Some((parent.into(), open(dir.join(parent), flags, Mode::empty()).ok()?));
+            let descriptor = open(dir.join(parent), flags, Mode::empty()).ok()?;
+            let device = fstat(&descriptor).ok()?.st_dev;
+            let file_system = fstatfs(&descriptor).ok()?.f_type as u32;
+            self.0 = Some(TestDirectory { name: parent.into(), descriptor, device, file_system });
         }
-        let stat = statat(&self.0.as_ref()?.1, name, AtFlags::empty()).ok()?;
-        FileType::from_raw_mode(stat.st_mode).is_file().then_some(stat)
+        let (open, now) = (self.0.as_ref()?, SystemTime::now());
+        let stat = statat(&open.descriptor, name, AtFlags::empty()).ok()?;
+        // A link may lead to another file system.
+        if stat.st_dev != open.device || !FileType::from_raw_mode(stat.st_mode).is_file() {
+            return None;
+        }
+        stamp(&stat, open.file_system, now)
     }
 }
 
@@ -120,10 +137,10 @@ fn facts<'a>(
     known: Option<&'a str>,
     texts: &[&str],
 ) -> Option<Cow<'a, str>> {
-    let now = SystemTime::now();
-    let it = opened.stat(dir, file)?;
-    let stamp = format!("{:016x}", stamp(&it));
-    if let Some(known) = known.filter(|known| known.starts_with(&stamp)) {
+    let stamp = opened.stamp(dir, file).map(|stamp| format!("{stamp:016x}"));
+    if let Some((known, stamp)) = known.zip(stamp.as_ref())
+        && known.starts_with(stamp)
+    {
         return Some(known.into());
     }
     let source = read(&dir.join(file)).ok()?;
@@ -133,7 +150,7 @@ fn facts<'a>(
         .filter(|text| memchr::memmem::find(&source, text.as_bytes()).is_some())
         .collect();
     let facts = encode(&Frontmatter::read(&source).ok()?, &found.join(ITEM))?;
-    Some(format!("{}\t{facts}", if is_settled(&it, now) { &stamp } else { "" }).into())
+    Some(format!("{}\t{facts}", stamp.unwrap_or_default()).into())
 }
 
 /// `None` if the line would not say the same, because a value has a separator.
@@ -184,6 +201,9 @@ mod tests {
 
         let old = Path::new("/etc/passwd");
         let line = facts(old, None, &[]).unwrap();
+        if line.starts_with('\t') {
+            return flotilla_messages::for_tests::skipped("/etc on a file system with reliable times");
+        }
         let marked = format!("{line}kept");
         assert_eq!(facts(old, Some(&marked), &[]).unwrap(), marked);
         assert_eq!(facts(old, Some(&format!("x{}", &marked[1..])), &[]).unwrap(), line);

@@ -2,7 +2,7 @@
 
 mod tidy;
 
-use crate::kit::{make_directory, unix_nanos};
+use crate::kit::{lock_error, make_directory, unix_nanos};
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read};
@@ -129,7 +129,9 @@ impl BlobStore {
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(BlobError::Locked(dir)),
-            Err(TryLockError::Error(error)) => return Err(BlobError::io("lock", &lock_path)(error)),
+            Err(TryLockError::Error(error)) => {
+                return Err(BlobError::io("lock", &lock_path)(lock_error(error)));
+            }
         }
         let incoming = dir.join(INCOMING);
         if let Err(error) = fs::remove_dir_all(&incoming)

@@ -38,8 +38,8 @@ pub struct Placed {
     pub place: PathBuf,
 }
 
-/// Makes the tree of a selection. Files that the cache knows to be unchanged are not read. The others are added to the
-/// cache, which the caller has to [save](StatCache::save).
+/// Makes the tree of a selection. Large files that the cache knows to be unchanged are not read. Other large ones are
+/// added to the cache, which the caller has to [save](StatCache::save).
 ///
 /// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have no mode. Symbolic links
 /// are not followed, and [`LEFT_OUT`](super::LEFT_OUT) is skipped. Blocks, and uses all cores.
@@ -89,8 +89,8 @@ pub fn scan_in_batches(
     };
     let all = || found.iter().flatten();
     let mut remember = || {
-        let (settled, day) = (all().map(|found| &found.file).filter(|file| file.settled), today());
-        cache.absorb(settled.map(|file| StatRecord { stat: file.stat, digest: file.digest, day }).collect());
+        let (kept, day) = (all().filter(|found| found.is_cacheable).map(|found| &found.file), today());
+        cache.absorb(kept.map(|file| StatRecord { stat: file.stat, digest: file.digest, day }).collect());
     };
     let ((files, counts), (directories, ())) =
         rayon::join(|| sources(all()), || rayon::join(directories, &mut remember));

@@ -1,9 +1,7 @@
-//! Digests of files that have not changed since they were read, kept in a file from run to run.
+//! Digests of large files that have not changed since they were read, kept in a file from run to run.
 //!
-//! An entry is valid while device, inode, size, both times and mode are the same. A file that was changed in the two
-//! seconds before it was read gets no entry: file times have steps, so the file could be changed again without a
-//! difference in any of these (git calls such files racily clean). Nobody can set ctime, so a changed file with its old
-//! mtime is detected.
+//! An entry is valid while device, inode, size, both times and mode are the same. Nobody can set ctime, so a changed file
+//! with its old mtime is detected. Only files that [are worth the risk](may_keep) have entries.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,12 +10,11 @@ use flotilla_messages::inputs::Digest;
 
 use super::file::Stat;
 use crate::content::sealed::{self, Magic};
-use crate::kit::unix_nanos;
+use crate::kit::{has_reliable_times, unix_nanos};
 
 const MAGIC: Magic = *b"FLSTAT\0\x01";
-/// The minimum age of a change in nanoseconds: twice the coarsest step of file times in use (the 2 s of FAT are for
-/// mtime alone).
-const SETTLED: i64 = 2_000_000_000;
+/// The size in bytes from which a file gets an entry. Ten thousand tests are read in a tenth of a second.
+const LARGE: u64 = 1 << 20;
 /// The number of days after which unused entries are dropped.
 const KEPT_DAYS: u32 = 30;
 const RECORD: usize = 5 * 8 + 4 + 4 + Digest::SIZE;
@@ -116,9 +113,10 @@ impl StatRecord {
     }
 }
 
-/// Whether a file may get an entry: it was last changed over two seconds before `began`, the time when reading it began.
-pub(super) fn is_settled(stat: &Stat, began: i64) -> bool {
-    stat.mtime.max(stat.ctime) < began.saturating_sub(SETTLED)
+/// Whether the file at `path` may have an entry: it is large, and its times are reliable. `began` is the time when
+/// reading it began.
+pub(super) fn may_keep(path: &Path, stat: &Stat, began: i64) -> bool {
+    stat.size >= LARGE && has_reliable_times(path, stat.ctime, began)
 }
 
 /// Returns the number of days since the epoch.
@@ -163,15 +161,6 @@ mod tests {
 
     fn record(ino: u64, day: u32) -> StatRecord {
         StatRecord { stat: stat(ino), digest: Digest([ino as u8; 32]), day }
-    }
-
-    #[test]
-    fn a_file_changed_just_before_it_was_read_is_not_remembered() {
-        let settled = |stat, began| is_settled(&stat, began);
-        assert!(settled(stat(1), 12 * SECOND + 1));
-        assert!(!settled(stat(1), 12 * SECOND));
-        assert!(!settled(Stat { ctime: 11 * SECOND, ..stat(1) }, 13 * SECOND));
-        assert!(!settled(Stat { mtime: 99 * SECOND, ..stat(1) }, 20 * SECOND), "a date in the future");
     }
 
     #[test]

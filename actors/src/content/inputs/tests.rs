@@ -1,19 +1,10 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::path::PathBuf;
 
-use flotilla_messages::inputs::{Digest, Directory, EntryKind, SurveyError, TreeLimits, survey};
+use flotilla_messages::inputs::{Digest, EntryKind, SurveyError, TreeLimits, survey};
 
 use super::*;
-
-fn set_mtime(path: &Path, time: SystemTime) {
-    fs::File::options().write(true).open(path).unwrap().set_modified(time).unwrap();
-}
-
-fn long_ago() -> SystemTime {
-    SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000)
-}
 
 struct Files(tempfile::TempDir);
 
@@ -73,14 +64,6 @@ fn lines(tree: &Tree) -> Vec<String> {
     }
     lines.sort();
     lines
-}
-
-fn digest_of(tree: &Tree, name: &str) -> Option<Digest> {
-    let root = Directory::decode(&tree.directories[&tree.root]).unwrap();
-    match root.get(name.as_bytes())?.node {
-        EntryKind::File { digest, .. } => Some(digest),
-        _ => None,
-    }
 }
 
 #[test]
@@ -208,34 +191,39 @@ fn the_whole_root_can_be_chosen() {
 }
 
 #[test]
-fn an_unchanged_file_is_not_read_again_and_a_changed_one_is() {
-    let files = Files::new(&[("old", "one"), ("new", "two")]);
-    set_mtime(&files.path("old"), long_ago());
-    let store = tempfile::tempdir().unwrap();
-    let path = store.path().join("stat-cache");
-    let mut cache = StatCache::load(&path);
-    let selection = files.choose(&["old", "new"]);
+fn a_small_file_is_read_whatever_the_cache_says() {
+    let files = Files::new(&[("small", "one")]);
+    let selection = files.choose(&["small"]);
+    let mut cache = StatCache::load("/nowhere/cache");
     let first = scan(&selection, &mut cache).unwrap();
-    assert_eq!(first.counts.read, 2);
-    assert_eq!(cache.len(), 0, "both were changed just now, as their ctime shows");
+    assert_eq!((first.counts.read, cache.len()), (1, 0));
 
-    // As if both had been scanned long after their last change.
-    for name in ["old", "new"] {
-        let stat = file::Stat::of(&fs::symlink_metadata(files.path(name)).unwrap());
-        let digest = digest_of(&first, name).unwrap();
-        cache.absorb(vec![stat_cache::StatRecord { stat, digest, day: stat_cache::today() }]);
+    let stat = file::Stat::of(&fs::symlink_metadata(files.path("small")).unwrap());
+    cache.absorb(vec![stat_cache::StatRecord {
+        stat,
+        digest: Digest::of(b"stale"),
+        day: stat_cache::today(),
+    }]);
+    assert_eq!(scan(&selection, &mut cache).unwrap().root, first.root);
+}
+
+#[test]
+fn a_large_old_file_is_read_once_where_times_are_reliable() {
+    let source = which::which("bash").unwrap_or_default();
+    let stat = fs::metadata(&source).map(|meta| file::Stat::of(&meta));
+    if !stat.is_ok_and(|stat| stat_cache::may_keep(&source, &stat, crate::kit::unix_nanos())) {
+        return flotilla_messages::for_tests::skipped("a large bash on a file system with reliable times");
     }
-    cache.save().unwrap();
-    let mut cache = StatCache::load(&path);
-    let second = scan(&selection, &mut cache).unwrap();
-    assert_eq!((second.root, second.counts.read), (first.root, 0));
-
-    // Same size, and the old mtime: only ctime shows the change.
-    fs::write(files.path("old"), "ONE").unwrap();
-    set_mtime(&files.path("old"), long_ago());
-    let third = scan(&selection, &mut cache).unwrap();
-    assert_eq!(third.counts.read, 1);
-    assert_eq!(digest_of(&third, "old"), Some(Digest::of(b"ONE")));
+    let files = Files::new(&[]);
+    let selection = Selection { placed: vec![Placed { source, place: "bash".into() }], ..files.choose(&[]) };
+    let store = tempfile::tempdir().unwrap();
+    let scans = [(); 2].map(|()| {
+        let mut cache = StatCache::load(store.path().join("stat-cache"));
+        let tree = scan(&selection, &mut cache).unwrap();
+        cache.save().unwrap();
+        (tree.root, tree.counts.read)
+    });
+    assert_eq!(scans, [(scans[0].0, 1), (scans[0].0, 0)]);
 }
 
 #[test]

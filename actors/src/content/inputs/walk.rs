@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use flotilla_messages::file_times::is_settled;
 use flotilla_messages::inputs::{EntryKind, FileMode, Name};
 use rayon::Scope;
 use rustix::fs::{Mode, OFlags};
@@ -19,7 +20,7 @@ use super::batches::Batcher;
 use super::error::ScanError;
 use super::file::{self, BUFFER, Content, Location, Stat};
 use super::link;
-use super::stat_cache::{StatCache, is_settled};
+use super::stat_cache::{StatCache, may_keep};
 use super::watched::ScannedFile;
 use crate::kit::unix_nanos;
 
@@ -72,6 +73,8 @@ pub(super) struct FoundFile {
     pub content: Option<Bytes>,
     /// Whether it was read because the cache did not know it.
     pub read: bool,
+    /// Whether the cache may keep its digest.
+    pub is_cacheable: bool,
 }
 
 /// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
@@ -231,30 +234,30 @@ impl Walk<'_> {
     /// Finds the digest of a file: in the cache, or by reading it.
     fn file(&self, location: Location<'_>) -> Result<FoundFile, ScanError> {
         let (began, path) = (unix_nanos(), location.path.to_owned());
-        let stat =
-            if self.cache.is_empty() { None } else { location.stat().map_err(ScanError::io(&path))? };
-        let (digest, stat, content, read) = match stat.and_then(|stat| Some((self.cache.get(&stat)?, stat))) {
-            Some((digest, stat)) => (digest, stat, None, false),
-            None => {
-                let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
-                let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
-                let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
-                let buffer = &mut block[..BUFFER];
-                let quick = file::digest_at_once(location, buffer, |stat| is_settled(stat, began));
-                let Content { digest, stat, is_in_buffer } =
-                    quick.map_or_else(|| file::digest(location, buffer), Ok)?;
-                let take = |left: u64| left.checked_sub(stat.size);
-                let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
-                let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
-                blocks().push(block);
-                (digest, stat, content, true)
-            }
-        };
-        Ok(FoundFile {
-            file: ScannedFile { path, digest, stat, settled: is_settled(&stat, began) },
-            content,
-            read,
-        })
+        let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
+        let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
+        let buffer = &mut block[..BUFFER];
+
+        let quick = file::digest_at_once(location, buffer, |stat| is_settled(stat.ctime, began));
+        let known = if quick.is_none() { self.known(location, began) } else { None };
+        let read = known.is_none();
+        let Content { digest, stat, is_in_buffer } =
+            quick.or(known).map_or_else(|| file::digest(location, buffer), Ok)?;
+
+        let take = |left: u64| left.checked_sub(stat.size);
+        let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
+        let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
+        blocks().push(block);
+        let is_cacheable = may_keep(&path, &stat, began);
+        let file = ScannedFile { path, digest, stat, settled: is_settled(stat.ctime, began) };
+        Ok(FoundFile { file, content, read, is_cacheable })
+    }
+
+    /// Returns what the cache knows of a file.
+    fn known(&self, location: Location<'_>, began: i64) -> Option<Content> {
+        let stat = location.stat().ok()?.filter(|stat| may_keep(location.path, stat, began))?;
+        Some(Content { digest: self.cache.get(&stat)?, stat, is_in_buffer: false })
     }
 }
 

@@ -9,7 +9,7 @@ use flotilla_messages::inputs::Digest;
 
 use super::error::ScanError;
 use super::file::{self, BUFFER, Content, Location, SMALL, Stat};
-use super::stat_cache::{StatCache, StatRecord, is_settled, today};
+use super::stat_cache::{StatCache, StatRecord, may_keep, today};
 use crate::content::damage::digest_of;
 use crate::kit::unix_nanos;
 
@@ -81,11 +81,11 @@ impl WatchedFile {
             return;
         }
         self.original.get_or_init(|| {
-            let began = unix_nanos();
-            let digest = cache.get(&self.first).or_else(|| self.read_if_unwritten())?;
-            if is_settled(&self.first, began) {
-                cache.absorb(vec![StatRecord { stat: self.first, digest, day: today() }]);
+            if !may_keep(&self.path, &self.first, unix_nanos()) {
+                return self.read_if_unwritten();
             }
+            let digest = cache.get(&self.first).or_else(|| self.read_if_unwritten())?;
+            cache.absorb(vec![StatRecord { stat: self.first, digest, day: today() }]);
             Some(digest)
         });
     }

@@ -328,7 +328,7 @@ fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
     place.book().write(&[noted("b", Outcome::Fail, 1)], 3).unwrap();
     assert_eq!(unrun(), ["a"]);
     let days = 24 * 60 * 60;
-    assert!(place.book().prune(100 * days).unwrap());
+    (1..=91).for_each(|day| assert!(place.book().prune(day * days).unwrap()));
     assert_eq!(unrun(), Vec::<String>::new(), "old ones are forgotten");
 }
 
@@ -428,6 +428,19 @@ fn a_history_is_read_where_nothing_may_be_written() {
 }
 
 #[test]
+fn a_clock_that_jumps_makes_the_history_forget_nothing() {
+    const DAY: u64 = 24 * 60 * 60;
+    let place = Place::new();
+    let mut book = place.book();
+    (800..1000).for_each(|day| assert!(book.prune(day * DAY).unwrap()));
+    book.write(&[noted("a", Outcome::Fail, 1)], 1000 * DAY).unwrap();
+    for day in [1400, 1401, 5000, 1, 1001] {
+        assert!(book.prune(day * DAY).unwrap());
+    }
+    assert!(book.record("a").unwrap().is_some());
+}
+
+#[test]
 fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
     const DAY: u64 = 24 * 60 * 60;
     let place = Place::new();
@@ -437,7 +450,7 @@ fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
     let mut other = HistoryDb::open(&place.path(), "another", false).unwrap().unwrap();
     other.write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY).unwrap();
     let names = || HistoryReader::open(&place.path()).unwrap().unwrap().configurations().unwrap();
-    assert!(book.prune(1090 * DAY).unwrap());
+    (1000..=1090).for_each(|day| assert!(book.prune(day * DAY).unwrap()));
     assert!(book.record("old").unwrap().is_some() && names().len() == 2);
     assert!(!book.prune(1091 * DAY - 1).unwrap(), "once a day is enough");
     assert!(book.prune(1091 * DAY).unwrap());
