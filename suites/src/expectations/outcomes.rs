@@ -101,6 +101,18 @@ impl Outcomes {
 
     /// The number fuzzer should rarely choose the test (V8 13.8). This is a remark.
     pub const FUZZ_RARE: Self = Self(1 << 14);
+    /// The test is [`Self::FLAKY`] by this machine's history alone. No file has a word for this.
+    pub const FLAKY_IN_HISTORY: Self = Self(1 << 15);
+
+    /// Returns what the files alone say.
+    #[must_use]
+    pub fn without_history(self) -> Self {
+        if self.has(Self::FLAKY_IN_HISTORY) {
+            self.without(Self::FLAKY | Self::FLAKY_IN_HISTORY)
+        } else {
+            self
+        }
+    }
 
     /// Returns the versions that accept `word`, or `None` if the word is not limited to some versions.
     pub fn known_to(word: &str) -> Option<&'static str> {

@@ -65,7 +65,9 @@ impl RuledSuite<'_> {
             status.add(SourceRule { file: Some(file.into()), ..source }, &names);
         }
         let flaky = known_flaky.iter().filter_map(|name| name.strip_prefix(self.name)?.strip_prefix('/'));
-        status.add(SourceRule::new("--flaky-from-history", "", 0, Outcomes::FLAKY), &Vec::from_iter(flaky));
+        let flaky: Vec<&str> = flaky.filter(|name| !status.outcomes(name).has(Outcomes::FLAKY)).collect();
+        let outcomes = Outcomes::FLAKY | Outcomes::FLAKY_IN_HISTORY;
+        status.add(SourceRule::new("--flaky-from-history", "", 0, outcomes), &flaky);
         (status, warnings)
     }
 }

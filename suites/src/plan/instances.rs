@@ -13,9 +13,9 @@ use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::{SkippedByHost, Source, Strictness, TestFlags};
 use crate::kit::node_options::FlakyTests;
 use crate::kit::options::{Filter, Framework};
-use crate::kit::shard::{Shard, Sharding};
+use crate::kit::shard::Shard;
 use crate::plan::instance::TestInstance;
-use crate::plan::shard::{by_turns, has_hash};
+use crate::plan::left::Past;
 use crate::plan::suite::Suite;
 use crate::plan::test_files::TestFile;
 use crate::plan::tree::Tree;
@@ -115,7 +115,7 @@ impl Tree {
             Some(why) => whole(why),
             None if self.skipped_by_host(index, test_file).is_some() => whole(SkipReason::SkippedByHost),
             None => self
-                .instances_of(index, test_file)
+                .instances_of(index, test_file, Past::Known)
                 .into_iter()
                 .map(|(instance, outcomes)| {
                     (instance, outcomes, self.left_out_of(test_file, instance, outcomes))
@@ -141,7 +141,7 @@ impl Tree {
 
     /// Returns the same as [`Self::left_out`], except in a tree newer than the known versions. There, a test stays in
     /// if rules whose conditions are unknown may give it the outcomes that an option selects.
-    fn left_out_of(
+    pub(super) fn left_out_of(
         &self,
         test_file: &TestFile,
         instance: TestInstance,
@@ -237,9 +237,16 @@ impl Tree {
     }
 
     /// Notes that a test is skipped in these instances. Of several shards, one notes it.
-    fn note_skipped(&self, index: u32, instances: impl Iterator<Item = TestInstance>) {
+    fn note_skipped(&self, index: u32, test_file: &TestFile, instances: impl Iterator<Item = TestInstance>) {
         let shard = self.run.options.shard.map(Shard::id_and_count);
-        if shard.is_none_or(|(id, count)| index % count == id) {
+        let by_history = test_file.outcomes.has(Outcomes::FLAKY_IN_HISTORY);
+        let divided = by_history.then(|| self.to_divide(index, test_file)).flatten().unwrap_or_default();
+        let is_own = match divided.first() {
+            // Other shards have another history, and do not know that it is skipped.
+            Some(first) => self.is_in_shard(index, test_file, *first),
+            None => shard.is_none_or(|(id, count)| index % count == id),
+        };
+        if is_own {
             self.skipped_ids.add(index, instances);
         }
     }
@@ -293,7 +300,12 @@ impl Tree {
     }
 
     /// Returns a test's instances with their outcomes, in the order they start.
-    fn instances_of(&self, index: u32, test_file: &TestFile) -> Vec<(TestInstance, Outcomes)> {
+    pub(super) fn instances_of(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+        past: Past,
+    ) -> Vec<(TestInstance, Outcomes)> {
         let halves: &[(bool, bool)] = match self.strictness(index, test_file) {
             None => return Vec::new(),
             Some((Strictness::Module, _)) => &[(false, false)],
@@ -322,7 +334,7 @@ impl Tree {
                 self.can_be_predictable(suite, index, test_file, *instance, *outcomes)
             });
         }
-        found.retain(|(instance, outcomes)| self.leaves(index, test_file, *instance, *outcomes));
+        found.retain(|one| self.leaves_by(index, test_file, *one, past));
         found
     }
 
@@ -393,47 +405,6 @@ impl Tree {
             ([], []) => true,
             _ => of_test.contains(&name) || of_suite_only.iter().any(|only| only == name),
         }
-    }
-
-    /// Returns a test's instances that would run, on this shard or another.
-    pub(crate) fn runnable(&self, index: u32, test_file: &TestFile) -> Vec<(TestInstance, Outcomes)> {
-        if self.is_left_out(test_file) {
-            return Vec::new();
-        }
-        let mut instances = self.instances_of(index, test_file);
-        instances.retain(|(instance, outcomes)| self.left_out_of(test_file, *instance, *outcomes).is_none());
-        instances
-    }
-
-    /// True if an instance that would run belongs to this run's shard.
-    fn is_in_shard(&self, index: u32, test_file: &TestFile, instance: TestInstance) -> bool {
-        let Some(shard) = self.run.options.shard else { return true };
-        let by_suite = match self.run.dialect.sharding {
-            Sharding::Hash => {
-                return has_hash(shard, |piece| self.variant_id_pieces(index, test_file, instance, piece));
-            }
-            Sharding::Files => {
-                return self.shard_members.contain(instance.id(index), || self.by_files(shard));
-            }
-            Sharding::Tests => false,
-            Sharding::Subtests => true,
-        };
-        let runnable = |index: u32, test: &TestFile| {
-            let instances = || self.runnable(index, test).into_iter().map(|(instance, _)| instance).collect();
-            (!self.is_left_out(test)).then(instances)
-        };
-        self.shard_members
-            .contain(instance.id(index), || by_turns(shard, by_suite, self.test_files(), runnable))
-    }
-
-    /// Returns the instances of a shard when those that would run are assigned in turn, by the paths of their files.
-    fn by_files(&self, shard: Shard) -> HashSet<CaseId> {
-        let ids = self.test_files().iter().flat_map(|(index, test_file)| {
-            self.runnable(index, test_file).into_iter().map(move |(instance, _)| instance.id(index))
-        });
-        let mut ids: Vec<CaseId> = ids.collect();
-        ids.sort_by_cached_key(|id| self.source_file(*id).map(PathBuf::into_os_string));
-        (0..).zip(ids).filter_map(|(position, id)| shard.has_position(position).then_some(id)).collect()
     }
 
     /// True if a test is left out before variants are applied.
@@ -546,7 +517,7 @@ impl Cases for Tree {
                 if let Some(reason) = self.skipped_on_build(test_file) {
                     self.count(reason.into());
                 }
-                self.note_skipped(*index, [TestInstance::BASE].into_iter());
+                self.note_skipped(*index, test_file, [TestInstance::BASE].into_iter());
             }
             !is_left_out
         });
@@ -556,15 +527,15 @@ impl Cases for Tree {
                 if skipped.by_host {
                     self.count(skipped.reason.clone());
                 }
-                self.note_skipped(index, [TestInstance::BASE].into_iter());
+                self.note_skipped(index, test_file, [TestInstance::BASE].into_iter());
             }
             let runs = |(instance, outcomes): &(TestInstance, Outcomes)| {
                 self.left_out_of(test_file, *instance, *outcomes).is_none()
             };
             let (runnable, skipped): (Vec<_>, Vec<_>) =
-                self.instances_of(index, test_file).into_iter().partition(runs);
+                self.instances_of(index, test_file, Past::Known).into_iter().partition(runs);
             if by_host.is_none() && !skipped.is_empty() {
-                self.note_skipped(index, skipped.into_iter().map(|(instance, _)| instance));
+                self.note_skipped(index, test_file, skipped.into_iter().map(|(instance, _)| instance));
             }
             let in_shard =
                 move |(instance, _): &(TestInstance, Outcomes)| self.is_in_shard(index, test_file, *instance);

@@ -11,6 +11,13 @@ use crate::plan::test_files::TestFile;
 use crate::plan::tree::Tree;
 use crate::syntax::filter::TestProperty;
 
+/// Whether the history of earlier runs counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Past {
+    Known,
+    Ignored,
+}
+
 impl Tree {
     /// Returns whether `--exclude` and `--filter` leave an instance in. What is not known of a test that is skipped before
     /// it has variants counts as fitting.
@@ -20,6 +27,17 @@ impl Tree {
         test_file: &TestFile,
         instance: TestInstance,
         outcomes: Outcomes,
+    ) -> bool {
+        self.leaves_by(index, test_file, (instance, outcomes), Past::Known)
+    }
+
+    /// The same as [`Self::leaves`]. Without the past, an instance stays in if any history would leave it in.
+    pub(crate) fn leaves_by(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+        (instance, outcomes): (TestInstance, Outcomes),
+        past: Past,
     ) -> bool {
         let narrowing = &self.narrowing;
         if !narrowing.by_instance {
@@ -36,6 +54,9 @@ impl Tree {
             None => false,
         };
         let has = |property: &TestProperty| {
+            if past == Past::Ignored && matches!(property, TestProperty::FailedLast) {
+                return None;
+            }
             let of_test = narrowing.of_test(suite, test, property);
             of_test.or_else(|| self.has(index, test_file, instance, outcomes, property))
         };

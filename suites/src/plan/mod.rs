@@ -7,7 +7,7 @@
 //! | selects suites and tests | `choose`, `paths`, `wanted` |
 //! | leaves out what `--exclude` and `--filter` say, and names what matches nothing | `narrow`, `left`, `unmatched` |
 //! | the tests of all suites, by number | `test_files`, `suite` |
-//! | variants, strict halves, filters | `instance`, `instances`, `shard` |
+//! | variants, strict halves, filters | `instance`, `instances`, `shard`, `dividing` |
 //! | the tests that a run skips | `skipped` |
 //! | recently read sources | `cache` |
 //! | builds test cases | `make` |
@@ -24,6 +24,7 @@
 mod cache;
 mod choose;
 pub mod description;
+mod dividing;
 mod engines;
 pub mod inputs;
 mod instance;

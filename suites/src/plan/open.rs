@@ -15,6 +15,7 @@ use crate::kind::{Candidate, Loader, Missing, Opened, Opening};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::kit::place::Place;
+use crate::kit::shard::Sharding;
 use crate::plan::cache::Cache;
 use crate::plan::choose::{Selected, SelectionContext};
 use crate::plan::description::Description;
@@ -41,6 +42,10 @@ impl Tree {
     pub fn open(mut options: Options) -> Result<Self, OpenError> {
         options.root = normalize(&options.root);
         let ground = ground(&options)?;
+        if options.shard.is_some() && ground.detected.dialect.sharding != Sharding::Hash {
+            // Where tests are dealt in turn, a test's shard depends on all others.
+            options.recalled.clear();
+        }
         let variants = selected_variants(&options, &ground)?;
         let run = Arc::new(RunFacts::new(options, ground)?);
         let variables = variables(&run.options, &run.build, &run.tables, &run.detected, &run.extra_flags)?;

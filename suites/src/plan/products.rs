@@ -341,7 +341,7 @@ impl Products {
 
     /// True if a test that fails and then passes in a rerun makes the run fail by default: in V8 from 12.0 on.
     pub fn flaky_fails(&self) -> bool {
-        self.trees().any(|tree| tree.run.dialect.flaky_fails)
+        self.is_v8() && self.trees().any(|tree| tree.run.dialect.flaky_fails)
     }
 
     /// True if this is a tree of V8: it has a runner of its own, a version of V8, or a build of V8.
