@@ -229,6 +229,7 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
     let again = [&write[..], &["mjsunit", "message"]].concat();
     says(&run(&tree, &["known.txt"], &again), 0, &[" failed as expected"]);
     assert_eq!(fs::read_to_string(&list).unwrap(), text);
+    fs::remove_file(&list).unwrap();
     let ended = run(
         &tree,
         &[],

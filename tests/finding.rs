@@ -167,7 +167,7 @@ fn only_tests_of_googletest_are_tests_and_one_of_them_must_run() {
     let tree = Fixture::new();
     tree.file("test/own/suite.toml", "kind = 'gtest'\nprogram = '{suite}/units'\n");
     let units = "#!/bin/sh\ncase $1 in\n--gtest_list_tests) printf 'Loading modules.\\nA.\\n  one\\n  [debug] x\\n  two\\n';;\n\
-                 *one) echo '[==========] Running 1 test from 1 test suite.';;\n\
+                 *one) echo '[       OK ] A.one';;\n\
                  *) echo '[==========] Running 0 tests from 0 test suites.';;\nesac\n";
     tree.file("test/own/units", units);
     fs::set_permissions(tree.path("test/own/units"), fs::Permissions::from_mode(0o755)).unwrap();

@@ -130,7 +130,9 @@ fn a_signal_while_tests_are_listed_ends_the_run_and_the_reports_say_so() {
         let text = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(code), "{text}");
         assert!(text.contains(&format!("No test finished: not all tests were listed ({reason})")), "{text}");
-        assert!(text.contains(&format!("::error title=The run ended early::{reason}\n")), "{text}");
+        let annotation =
+            format!("::error title=The run is incomplete::not all tests were listed ({reason})\n");
+        assert!(text.contains(&annotation), "{text}");
         let summary = fs::read_to_string(tree.path("summary.md")).unwrap();
         assert!(summary.contains(&format!("not all tests were listed ({reason})")), "{summary}");
         let report = json(&results);
@@ -181,13 +183,13 @@ fn reports_say_why_tests_could_not_be_listed() {
     command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
     let ran = Ran(command.output().unwrap());
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
-    let annotation = "::error title=The run ended early::cannot list the tests of the suite 'mine'";
+    let annotation = "::error title=The run could not start::cannot list the tests of the suite 'mine'";
     assert!(ran.stdout().contains(annotation), "{}", ran.all());
     let summary = fs::read_to_string(tree.path("summary.md")).unwrap();
     assert!(summary.contains("### Tests") && summary.contains("cannot list the tests"), "{summary}");
     let report = json(&results);
     let stopped = report["stopped"].as_str().unwrap();
-    assert!(stopped.starts_with("the run was aborted: ") && stopped.contains("broken"), "{stopped}");
+    assert!(stopped.starts_with("the run could not start: ") && stopped.contains("broken"), "{stopped}");
 }
 
 /// A suite whose tests the script `list` lists.

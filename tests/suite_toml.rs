@@ -359,7 +359,7 @@ fn sharding_variables_do_not_reach_the_listing() {
         &tree,
         "test/own/units",
         "[ -z \"$GTEST_TOTAL_SHARDS$GTEST_SHARD_INDEX\" ] || exit 9\n[ \"$1\" = --gtest_list_tests ] && \
-         printf 'A.\\n  a\\n'\nexit 0",
+         printf 'A.\\n  a\\n'\necho '[       OK ] A.a'",
     );
     let mut command = tree.command(&["own"]);
     command.env("GTEST_TOTAL_SHARDS", "1").env("GTEST_SHARD_INDEX", "0");

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use flotilla_messages::{CaseId, Cases, Event, EventKind, TestReport};
 use flotilla_suites::Labels;
 
-use super::form::end::{EndForm, NotRunForm, Omissions};
+use super::form::end::{EndForm, NotRunForm};
 use super::form::line::{LONGEST_LINE, LineBody, LineEnd};
 use super::form::progress::{EmptyForm, NoticeForm, PlacedForm, SendingForm, StartedForm};
 use super::form::result::ResultForm;
@@ -36,9 +36,9 @@ pub trait RunFacts: Send {
         None
     }
 
-    /// What the run left out. Asked at its end.
-    fn omissions(&self) -> Omissions {
-        Omissions::default()
+    /// The number of parts of the tree that were not understood. Asked at the run's end.
+    fn not_understood(&self) -> usize {
+        0
     }
 }
 
@@ -102,7 +102,10 @@ impl Encoder {
                         id,
                     }));
                 }
-                LineBody::RunFinished(EndForm::new(*end, self.facts.omissions()))
+                LineBody::RunFinished(EndForm {
+                    not_understood: self.facts.not_understood(),
+                    ..EndForm::new(*end)
+                })
             }
         };
         write(body);
@@ -121,15 +124,16 @@ impl Encoder {
 
 /// Cuts the outputs of all attempts if they would make a line too long.
 fn cut_outputs(report: &mut TestReport) {
-    let outputs = report.attempts().filter_map(|attempt| attempt.output.as_ref());
-    if outputs.map(|output| output.stdout.bytes.len() + output.stderr.bytes.len()).sum::<usize>()
-        <= MOST_OUTPUT
-    {
+    let others = report.earlier.iter_mut().chain(report.refuted.as_deref_mut());
+    let outputs: Vec<_> =
+        others.filter_map(|attempt| attempt.output.as_mut()).chain(&mut report.output).collect();
+    let size: usize =
+        outputs.iter().map(|output| output.stdout.bytes.len() + output.stderr.bytes.len()).sum();
+    if size <= MOST_OUTPUT {
         return;
     }
-    let cap = MOST_OUTPUT / 2 / report.attempts().count();
-    let earlier = report.earlier.iter_mut().filter_map(|attempt| attempt.output.as_mut());
-    for output in earlier.chain(&mut report.output) {
+    let cap = MOST_OUTPUT / 2 / outputs.len();
+    for output in outputs {
         output.stdout.cut_to(cap);
         output.stderr.cut_to(cap);
     }

@@ -123,6 +123,9 @@ impl Merger {
         // These are about one part.
         (all.run.shard, all.run.rerun, all.forecast, all.shuffle) = (None, None, None, None);
         all.run.merged = self.counts.len();
+        if start.run.shard.is_none() && all.run.selection != start.run.selection {
+            all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
+        }
         let new = start.builds.into_iter().filter(|build| {
             !all.builds
                 .iter()
@@ -155,7 +158,7 @@ impl Merger {
         let Some(mut end) = self.end.take() else { return Ok(None) };
         let counts = CountsForm::sum(&self.counts).counts;
         end.skipped = self.skipped.len() as u64 + counts.skipped;
-        end.exit_code = end.summary(counts).exit_code().max(end.omissions.exit_code());
+        end.conclude(counts);
         Ok(Some(LineBody::RunFinished(end)))
     }
 
@@ -180,7 +183,10 @@ impl Merger {
             LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
                 self.claim(part, form.test.clone().into())?;
                 self.renumber(part, &mut form.key);
-                form.earlier.iter_mut().for_each(|attempt| attempt.key = form.key);
+                form.earlier
+                    .iter_mut()
+                    .chain(form.refuted.as_deref_mut())
+                    .for_each(|attempt| attempt.key = form.key);
             }
             LineBody::TestNotRun(form) => {
                 self.claim(part, form.test.clone().into())?;
@@ -237,11 +243,13 @@ impl Merger {
         all.timeout_fails |= end.timeout_fails;
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);
-        if all.omissions.refused.is_empty() {
-            all.omissions.refused.clone_from(&end.omissions.refused);
+        for omission in end.omissions {
+            // Shards of one tree leave out the same suites.
+            if !all.omissions.contains(&omission) {
+                all.omissions.push(omission);
+            }
         }
-        all.omissions.fail |= end.omissions.fail;
-        all.omissions.not_understood = all.omissions.not_understood.max(end.omissions.not_understood);
+        all.not_understood = all.not_understood.max(end.not_understood);
     }
 }
 
@@ -274,9 +282,13 @@ fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
     };
     same("commits", &|part| part.info().commit.clone())?;
     same("configurations", &|part| Some(part.info().configuration.clone()))?;
-    // Whole runs may divide the variants among them; shards divide one list of tests.
+    // Whole runs may divide the tests or the variants among them; shards divide one list of tests.
     same("variants", &|part| {
         part.info().shard.as_ref()?;
         Some(part.header().builds.first()?.variants.join(","))
+    })?;
+    same("selections of tests", &|part| {
+        part.info().shard.as_ref()?;
+        Some(part.info().selection.clone())
     })
 }

@@ -33,7 +33,7 @@ pub use cases::RecordedCases;
 pub use encoder::{Encoder, RunFacts};
 pub use error::RecordError;
 pub use file::RecordFile;
-pub use form::end::{Omissions, RunBrief};
+pub use form::end::RunBrief;
 pub use form::start::{RerunForm, RunInfo, ShardForm};
 pub use form::values::{os_string, text_of};
 pub use merge::{import, merge};

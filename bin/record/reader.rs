@@ -12,7 +12,7 @@ use flotilla_messages::{CaseId, Event, EventKind, RunEnd, RunHeader, RunStatus};
 use super::cases::RecordedCases;
 use super::error::RecordError;
 use super::file::{is_being_written, is_original};
-use super::form::end::{EndForm, Omissions, RunBrief};
+use super::form::end::{EndForm, RunBrief};
 use super::form::line::{CountsForm, EventLine, LineBody};
 use super::form::progress::{SendingForm, StartedForm};
 use super::form::start::{FORMAT, RunInfo, StartForm};
@@ -166,9 +166,14 @@ impl RunReader {
         Arc::clone(&self.cases)
     }
 
-    /// What the run left out, once it has finished.
-    pub fn omissions(&self) -> &Omissions {
-        &self.end.omissions
+    /// The number of parts of its tree that the run did not understand, once it has finished.
+    pub fn not_understood(&self) -> usize {
+        self.end.not_understood
+    }
+
+    /// The error that broke the run off or kept it from starting, once it has finished.
+    pub fn cause(&self) -> Option<&str> {
+        self.end.reason.as_deref()
     }
 
     /// How the run ended, after its last event.
@@ -212,7 +217,7 @@ impl RunReader {
         };
         let RunStatus { at, elapsed, stats, .. } = self.progress.status(self.latest);
         let end = RunEnd::broken(stats, elapsed, reason.into());
-        let body = LineBody::RunFinished(EndForm::new(end, Omissions::default()));
+        let body = LineBody::RunFinished(EndForm::new(end));
         self.event(EventLine { body, counts: stats.into(), time_us: micros(at), elapsed_ns: nanos(elapsed) })
     }
 
@@ -280,7 +285,13 @@ impl RunReader {
                 let end = self.progress.end(form.summary(stats.counts), std::mem::take(&mut self.not_run));
                 self.end = form.clone();
                 let infra_errors = each(form.infrastructure_errors);
-                EventKind::RunFinished(Box::new(RunEnd { infra_errors, cause: form.reason, ..end }))
+                let omissions = each(form.omissions);
+                EventKind::RunFinished(Box::new(RunEnd {
+                    infra_errors,
+                    omissions,
+                    cause: form.reason,
+                    ..end
+                }))
             }
         };
         let instant = self.latest.instant.max(self.begun + Duration::from_nanos(elapsed_ns));

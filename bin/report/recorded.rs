@@ -91,6 +91,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
 
 fn header() -> RunHeader {
     RunHeader {
+        flaky_fails: false,
         local_only: None,
         builds: vec![BuildHeader {
             build_dir: Some("out/build".into()),
@@ -202,7 +203,7 @@ pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestRepor
         place: Place::Local,
         attempt: 1,
         times: Times { queued: Duration::from_millis(2), transfer: Duration::ZERO },
-        differs_on: None,
+        refuted: None,
         changed: Default::default(),
         earlier: Vec::new(),
     }
@@ -301,5 +302,6 @@ fn doubtful_on_a_peer() -> TestReport {
 }
 
 fn differing() -> TestReport {
-    TestReport { attempt: 2, differs_on: Some("bob".into()), ..report(12, "differs", Outcome::Pass, 50) }
+    let there = TestReport { place: Place::Peer("bob".into()), ..report(12, "differs", Outcome::Fail, 40) };
+    TestReport { attempt: 2, refuted: Some(Box::new(there)), ..report(12, "differs", Outcome::Pass, 50) }
 }

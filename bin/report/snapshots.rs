@@ -245,8 +245,9 @@ fn flakiness() {
 fn expectations() {
     assert_snapshot!(written("r.txt", |path| Expectations::new(
         file(path),
-        None,
-        Box::new(|_| Default::default())
+        OldList::Replaced { text: String::new(), is_narrowed: false },
+        Box::new(|_| Default::default()),
+        known()
     )));
 }
 

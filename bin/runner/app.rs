@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_actors::kit::{THREAD_LIMIT, is_about_thread_limit};
 use flotilla_messages::{Cases, Entry, RunHeader};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{
@@ -35,11 +36,17 @@ use crate::runner::{choosing, list, node, overview, quiet, subcommand, verify};
 /// Runs the command line. Returns the exit code.
 pub fn main(mut cli: Cli) -> u8 {
     let shell = cli.settings.shell.clone();
-    let list = match cli.add_listed_tests() {
-        Ok(list) => list,
-        Err(error) => return fail(&error.into()),
+    let logs = match EventLogs::new(cli.control.events.as_deref()) {
+        Ok(logs) => logs,
+        Err(error) => return fail(&run::Error::from(error).into()),
     };
-    match execute(cli).map_err(|error| error.explained(shell.as_deref())) {
+    let runs_tests = !cli.lists() && !cli.shows_peers && cli.special.debugger.is_none();
+    let mut unstarted = Unstarted::new(&cli, logs);
+    let (list, result) = match cli.add_listed_tests() {
+        Ok(list) => (list, execute(cli, &mut unstarted)),
+        Err(error) => (None, Err(error.into())),
+    };
+    match result.map_err(|error| error.explained(shell.as_deref())) {
         Ok(code) => code,
         // The reader of a list has closed the pipe (`runner --list | head`): not an error.
         Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
@@ -48,6 +55,9 @@ pub fn main(mut cli: Cli) -> u8 {
             for place in list.iter().flat_map(|list| list.places(error.unknown_names())) {
                 notice!("    --test-list: {place}");
             }
+            if runs_tests {
+                unstarted.failed(&error);
+            }
             code
         }
     }
@@ -55,21 +65,23 @@ pub fn main(mut cli: Cli) -> u8 {
 
 /// Prints an error, and returns its exit code.
 fn fail(error: &AppError) -> u8 {
-    notice!("runner: {error}");
+    let hint = if is_about_thread_limit(&error.to_string()) { THREAD_LIMIT } else { "" };
+    notice!("runner: {error}{hint}");
     error.exit_code()
 }
 
-fn execute(mut cli: Cli) -> Result<u8, AppError> {
+/// Does what the command line asks for. `unstarted` learns where the reports go.
+fn execute(mut cli: Cli, unstarted: &mut Unstarted) -> Result<u8, AppError> {
     if cli.settings.no_sorting && cli.shuffle.is_some() {
         return Err(AppError::TwoOrders);
     }
     if cli.verifies {
         check_verifiable(&cli)?;
     }
-    let logs = EventLogs::new(cli.control.events.as_deref()).map_err(run::Error::from)?;
     let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     let notes = cli.node.notes(&cli.settings, &root)?;
     let mut settings = settings(&mut cli, &root)?;
+    unstarted.configure(&settings, &root);
     if left_out::are_for_any_suite(&cli.tests) {
         settings.missing.get_or_insert(OnMissing::Skip);
     }
@@ -77,6 +89,15 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
         cli.legacy.notes(cli.framework == Some(settings::Framework::NumFuzzer)).into_iter().chain(notes)
     {
         notice!("runner: {note}");
+    }
+    if let Some(shard) = opening::shard_of_environment()? {
+        let (index, count) = shard.id_and_count();
+        if count > 1 {
+            notice!(
+                "runner: only shard {} of {count}, as GTEST_SHARD_INDEX and GTEST_TOTAL_SHARDS say",
+                index + 1
+            );
+        }
     }
     if let Some(option) = cli.test262.warming().and(opening::needs_cold_verdicts(&cli, &settings)) {
         notice!("runner: --warm has no effect with {option}: each test runs in a process of its own");
@@ -114,11 +135,10 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
             .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
     }
     node::prepare_temp_dir(&mut settings, &root)?;
-    let unstarted = Unstarted::new(&settings, &cli.control, &cli.builds, &root, logs.clone());
     let interrupted = unstarted.clone();
     let signals = SignalWatch::start(move |reason| interrupted.interrupted(reason))?;
-    let run = Purpose::Run(signals.clone(), logs);
-    let result = if cli.control.until_fail {
+    let run = Purpose::Run(signals.clone(), unstarted.logs());
+    if cli.control.until_fail {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(1));
         let interrupted = || signals.exit_code();
         let round = |round: Round| match once(&cli, &settings, &root, &chosen, round, &run) {
@@ -129,13 +149,7 @@ fn execute(mut cli: Cli) -> Result<u8, AppError> {
         again::until_fail(deadline, interrupted, round)
     } else {
         once(&cli, &settings, &root, &chosen, only, &run)
-    };
-    if let Err(error) = &result
-        && error.leaves_old_reports()
-    {
-        unstarted.failed(error);
     }
-    result
 }
 
 /// What happens with the selected tests.
@@ -317,6 +331,7 @@ fn once(
         signals.arm();
     }
     let options = options_of_run(cli, settings, root)?;
+    let selection = choosing::selection(&options, &cli.choosing.filter, chosen.rerun.is_some());
     let mut printed_names = PrintedNames::of(&options.tests);
     let choices = cli.builds.choose(settings, root)?;
     let rerun = chosen.rerun.as_ref();
@@ -372,7 +387,9 @@ fn once(
         Purpose::Look => return Ok(0),
     };
     let settings = &quiet::applied(settings, &tree, first);
-    let code = run::run(Run {
+    Ok(run::run(Run {
+        selection,
+        omissions: left_out::omissions(&tree, settings),
         header: begin_round(cli, &tree, first),
         first,
         tree: &tree,
@@ -392,15 +409,9 @@ fn once(
         shard: options.shard,
         warm: options.warm,
         framework: options.framework,
-        left_out: Some(Box::new(LeftOut {
-            tree: Arc::clone(&tree),
-            settings: settings.clone(),
-            coverage_dir: options.coverage_dir,
-        })),
-        is_lacking: left_out::exit_code(&tree, settings, 0) != 0,
+        left_out: Some(Box::new(LeftOut { tree: Arc::clone(&tree), coverage_dir: options.coverage_dir })),
         rerun: cli.rerun.clone(),
-    })?;
-    Ok(left_out::exit_code(&tree, settings, code))
+    })?)
 }
 
 /// Prints what comes before the tests of a round, and returns its header.
@@ -456,7 +467,7 @@ fn look(cli: &Cli, tree: &Products, options: &Options, selected: list::Selected<
         return Ok(verify::verify(tree, options)?);
     }
     print(cli, tree, selected).map_err(AppError::List)?;
-    Ok(left_out::least_exit_code(tree))
+    Ok(if tree.refused().is_empty() { 0 } else { left_out::REFUSED })
 }
 
 /// Prints what the options for looking without running ask for.

@@ -1,14 +1,17 @@
 //! `--test-list`, `--exclude` and `--filter`, which choose tests besides TESTS, and the seed of `--shuffle`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
 use flotilla_messages::history_key;
-use flotilla_suites::{ChangedFiles, FilterError, FilterFacts, TestFilter, TestProperty};
+use flotilla_suites::{
+    ChangedFiles, Filter, FilterError, FilterFacts, FlakyTests, Options, TestFilter, TestProperty,
+};
 
+use crate::report::Context;
 use crate::runner::error::AppError;
 use crate::runner::git::changed_files;
 use crate::runner::history::LastRun;
@@ -30,6 +33,41 @@ options! {
         [harmless] #[arg(short = 'E', long, value_name = "EXPR", help_heading = "Test selection")]
         pub filter: Vec<String>,
     }
+}
+
+/// Describes what chooses the tests of a run, apart from its shard: `mjsunit webkit --variants=stress`, or `all tests`.
+/// The order of the command line does not matter.
+pub fn selection(options: &Options, filters: &[String], reruns: bool) -> String {
+    let mut words = BTreeSet::new();
+    let lists = [
+        ("--exclude", &options.exclude[..]),
+        ("--filter", filters),
+        ("--features", &options.features),
+        ("--skip-tests", &options.node.skip_tests),
+        ("--variants", options.variants.as_slice()),
+    ];
+    for (option, values) in lists {
+        words.extend(values.iter().map(|value| format!("{option}={value}")));
+    }
+    for (option, filter) in
+        [("--slow-tests", options.slow_tests), ("--pass-fail-tests", options.pass_fail_tests)]
+    {
+        if filter != Filter::DontCare {
+            words.insert(format!("{option}={filter:?}").to_lowercase());
+        }
+    }
+    let switches = [
+        ("--rerun-failed", reruns),
+        ("--run-skipped", options.run_skipped),
+        ("--flaky-tests=skip", options.node.flaky_tests == FlakyTests::Skip),
+    ];
+    words.extend(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(option, _)| option.to_owned()));
+
+    let mut tests = BTreeSet::from_iter(options.tests.iter().cloned());
+    if tests.is_empty() {
+        tests.insert(Context::ALL_TESTS.into());
+    }
+    Vec::from_iter(tests.into_iter().chain(words)).join(" ")
 }
 
 /// The number of seeds of which one is chosen for a random order: few enough that they are quickly typed.

@@ -3,7 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::RunError;
 use flotilla_actors::history::DatabaseError;
 use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
 
@@ -158,13 +157,6 @@ impl AppError {
             | OpenError::NoMatch { pattern: name, .. } => std::slice::from_ref(name),
             _ => &[],
         }
-    }
-
-    /// Whether reports of an earlier run may still be there, although there was more than a wrong command line: the tests
-    /// could not be listed, or not run.
-    pub fn leaves_old_reports(&self) -> bool {
-        // A run that breaks off writes its own.
-        self.exit_code() == 5 && !matches!(self, Self::Run(run::Error::Run(RunError::Broken(_))))
     }
 
     /// 2 for errors that the user can fix on the command line, 5 for errors of the tree or the machine.

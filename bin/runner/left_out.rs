@@ -7,11 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, SkippedTest, shell_words};
+use flotilla_messages::{Event, EventKind, Omission, SkippedTest, shell_words};
 use flotilla_suites::{Products, Unmatched};
 
-use crate::printable::on_one_line;
-use crate::record::Omissions;
 use crate::report::Console;
 use crate::runner::data;
 use crate::runner::error::AppError;
@@ -99,56 +97,48 @@ pub fn skipped_by_name(tree: &Products) {
     }
 }
 
-/// Returns the exit code of a run whose tests result in `code`: at least 1 if programs or whole suites are missing.
-pub fn exit_code(tree: &Products, settings: &Settings, code: u8) -> u8 {
-    let code = code.max(least_exit_code(tree));
-    let is_complete = tree.missing().is_empty() && tree.unsupported().is_empty();
-    if is_complete || settings.missing == Some(OnMissing::Skip) { code } else { code.max(1) }
+/// The exit code of a run or a list with refused suites.
+pub const REFUSED: u8 = 5;
+
+/// Returns what keeps a run from passing whatever its tests do: refused suites and, unless the settings allow them,
+/// programs that are not built and suites that are not supported.
+pub fn omissions(tree: &Products, settings: &Settings) -> Vec<Omission> {
+    let refused = |reason: &String| Omission { reason: reason.clone(), exit_code: REFUSED };
+    let mut omissions = Vec::from_iter(tree.refused().iter().map(refused));
+    if settings.missing == Some(OnMissing::Skip) {
+        return omissions;
+    }
+    let unbuilt: BTreeSet<String> = tree.missing().into_iter().map(|missing| missing.suite).collect();
+    let unsupported = BTreeSet::from_iter(tree.unsupported());
+    for (what, suites) in
+        [("suites whose programs are not built", unbuilt), ("unsupported suites", unsupported)]
+    {
+        if !suites.is_empty() {
+            let suites = Vec::from_iter(suites).join(", ");
+            let reason = format!("{what}: {suites} (to ignore this: --missing=skip)");
+            omissions.push(Omission { reason, exit_code: 1 });
+        }
+    }
+    omissions
 }
 
-/// Returns the exit code that the tree itself causes, also for a list: not 0 if suites are refused.
-pub fn least_exit_code(tree: &Products) -> u8 {
-    if tree.refused().is_empty() { 0 } else { Omissions::REFUSED }
-}
-
-/// A reporter that prints what did not run.
+/// A reporter that prints what did not run, as far as it does not keep the run from passing.
 pub struct LeftOut {
     /// The trees.
     pub tree: Arc<Products>,
-    /// The settings of the run.
-    pub settings: Settings,
     /// The directory to which sanitizers write coverage.
     pub coverage_dir: Option<PathBuf>,
 }
 
 impl Reporter for LeftOut {
     fn event(&mut self, event: &Event) {
-        if let EventKind::RunFinished(end) = &event.kind {
-            let code = exit_code(&self.tree, &self.settings, end.summary.exit_code());
-            report(&self.tree, &self.settings, self.coverage_dir.as_deref(), code);
+        if let EventKind::RunFinished(_) = &event.kind {
+            report(&self.tree, self.coverage_dir.as_deref());
         }
     }
 }
 
-fn report(tree: &Products, settings: &Settings, coverage_dir: Option<&Path>, code: u8) {
-    if settings.missing != Some(OnMissing::Skip) {
-        let missing = tree.missing().len();
-        if missing > 0 {
-            let programs = if missing == 1 { "1 program is" } else { &format!("{missing} programs are") };
-            notice!(
-                "runner: {programs} not built, so tests were skipped: exit code {code} (to ignore this: \
-                 --missing=skip)"
-            );
-        }
-        let unknown = tree.unsupported();
-        if !unknown.is_empty() {
-            notice!(
-                "runner: unsupported suites were skipped: {}: exit code {code} (to ignore this: --missing=skip)",
-                unknown.join(", ")
-            );
-        }
-    }
-    refused(tree.refused());
+fn report(tree: &Products, coverage_dir: Option<&Path>) {
     not_understood(tree.not_understood());
     for (reason, tests) in tree.withheld_by_host() {
         let tests = if tests == 1 { "1 test".to_owned() } else { format!("{tests} tests") };
@@ -165,13 +155,8 @@ fn report(tree: &Products, settings: &Settings, coverage_dir: Option<&Path>, cod
     }
 }
 
-fn refused(reasons: &[String]) {
-    for reason in reasons {
-        notice!("runner: exit code {}, because {}", Omissions::REFUSED, on_one_line(reason));
-    }
-}
-
-fn not_understood(parts: usize) {
+/// Prints how many parts of a tree were not understood, if any.
+pub fn not_understood(parts: usize) {
     let message = match parts {
         0 => None,
         1 => Some("1 part of this tree was not understood: see the warning.".to_owned()),
@@ -180,15 +165,6 @@ fn not_understood(parts: usize) {
     if let Some(message) = message {
         Console::monochrome().line(&message);
     }
-}
-
-/// Prints what a recorded run left out.
-pub fn replay(omissions: &Omissions) {
-    refused(&omissions.refused);
-    if omissions.fail && omissions.refused.is_empty() {
-        notice!("runner: the run failed for programs that were not built, or suites that are not supported");
-    }
-    not_understood(omissions.not_understood);
 }
 
 /// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean 'mjsunit/mark'?`

@@ -107,6 +107,8 @@ impl<'a> Judged<'a> {
             },
             Judge::Phrases { negative, .. } => Self { negative: Some(*negative), ..plain("phrases") },
             Judge::GrokDump | Judge::PlausibleGrokDump => plain("mkgrokdump"),
+            // This is what V8's runner has for its unit tests.
+            Judge::Checks(checks) if checks.google_test.is_some() => plain("exit code"),
             Judge::Checks(_) => plain("checks"),
             Judge::Test262 { negative, asynchronous, .. } => Self {
                 exception: negative.as_ref().map(|negative| negative.kind.as_str()),

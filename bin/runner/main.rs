@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use flotilla_actors::execution::process::keep_descriptors;
+use flotilla_actors::kit::explain_thread_panics;
 
 use crate::helper_process;
 use crate::runner::cli::{Cli, command_line};
@@ -14,6 +15,7 @@ use crate::runner::{app, commands, logging, rerun, subcommand};
 /// Runs a command line, given without the program's name.
 pub fn main(words: Vec<OsString>) -> ExitCode {
     keep_descriptors();
+    explain_thread_panics();
     if let Some(code) = helper_process::run(&words) {
         return code;
     }

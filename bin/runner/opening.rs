@@ -229,14 +229,25 @@ pub fn open(choices: &[Choice], options: &Options, repeats: Repeats) -> Result<P
     Ok(Products::new(trees, repeats)?)
 }
 
-/// The shard to run. GoogleTest's variables, which sharded bots set, override the options, as in V8.
-fn shard(options: Option<(u32, u32)>) -> Result<Option<Shard>, AppError> {
+/// The shard that GoogleTest's variables ask for, which sharded bots set.
+///
+/// # Errors
+/// There is no such shard.
+pub fn shard_of_environment() -> Result<Option<Shard>, AppError> {
     let variable = |name: &str| std::env::var(name).ok();
-    if let (Some(count), Some(index)) = (variable("GTEST_TOTAL_SHARDS"), variable("GTEST_SHARD_INDEX")) {
-        let parsed = count.parse().ok().zip(index.parse::<u32>().ok().and_then(|index| index.checked_add(1)));
-        let shard = parsed.and_then(|(count, run)| Shard::new(run, count));
-        let from = "GTEST_SHARD_INDEX, from 0, and GTEST_TOTAL_SHARDS";
-        return shard.map(Some).ok_or(AppError::Shard { run: index, count, from });
+    let Some((count, index)) = variable("GTEST_TOTAL_SHARDS").zip(variable("GTEST_SHARD_INDEX")) else {
+        return Ok(None);
+    };
+    let parsed = count.parse().ok().zip(index.parse::<u32>().ok().and_then(|index| index.checked_add(1)));
+    let shard = parsed.and_then(|(count, run)| Shard::new(run, count));
+    let from = "GTEST_SHARD_INDEX, from 0, and GTEST_TOTAL_SHARDS";
+    shard.map(Some).ok_or(AppError::Shard { run: index, count, from })
+}
+
+/// The shard to run. GoogleTest's variables override the options, as in V8.
+fn shard(options: Option<(u32, u32)>) -> Result<Option<Shard>, AppError> {
+    if let Some(shard) = shard_of_environment()? {
+        return Ok(Some(shard));
     }
     let Some((run, count)) = options else { return Ok(None) };
     let from = "--shard-run, from 1, and --shard-count";

@@ -17,12 +17,12 @@ pub struct Asked {
 /// Creates the header of a run of these tests.
 pub fn header(products: &Products, asked: Asked) -> RunHeader {
     RunHeader {
-        local_only: None,
         builds: products.descriptions().into_iter().map(|of| build(of, asked.rules)).collect(),
         rounds: rounds(products.repeats()),
         shuffle: products.shuffle(),
         forecast: asked.forecast.then(|| forecast(products)),
         unused_rules: if asked.unused { products.unused_rules() } else { Vec::new() },
+        ..RunHeader::default()
     }
 }
 

@@ -11,7 +11,7 @@ use flotilla_messages::{CaseId, Cases};
 use flotilla_suites::{Labels, Products, has_suite};
 
 use crate::record::{
-    Encoder, LogEnd, LogWriter, Omissions, RecordStore, RunFacts, RunInfo, RunReader, Secrets, text_of,
+    Encoder, LogEnd, LogWriter, RecordStore, RunFacts, RunInfo, RunReader, Secrets, text_of,
 };
 use crate::report::{FailedFiles, ReportError, ReportFiles};
 use crate::runner::commit::checked_out;
@@ -177,8 +177,6 @@ pub struct TreeFacts {
     pub tree: Arc<Products>,
     /// The files of failed tests.
     pub failed_files: FailedFiles,
-    /// Whether the run fails because of what it leaves out.
-    pub is_lacking: bool,
 }
 
 impl RunFacts for TreeFacts {
@@ -198,11 +196,7 @@ impl RunFacts for TreeFacts {
         self.failed_files.written(id)
     }
 
-    fn omissions(&self) -> Omissions {
-        Omissions {
-            fail: self.is_lacking,
-            not_understood: self.tree.not_understood(),
-            refused: self.tree.refused().to_vec(),
-        }
+    fn not_understood(&self) -> usize {
+        self.tree.not_understood()
     }
 }

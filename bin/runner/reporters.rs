@@ -12,7 +12,7 @@ use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 
 use crate::report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending, Expectations,
-    Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, Plain, Regenerate, Repeats,
+    Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, OldList, Plain, Regenerate, Repeats,
     ReportError, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput, Stream, SystemMemory, Tap,
     Times, Verbose, WithoutOutput,
 };
@@ -116,7 +116,7 @@ pub fn of_test262(
     if !tree.has_labels() {
         return Ok(None);
     }
-    let file = file.map(|path| files.file(path)).transpose()?;
+    let file = file.map(|path| files.results(path)).transpose()?;
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
     let scorer =
@@ -236,37 +236,38 @@ pub fn of_ending(
     Box::new(Ending::new(console_of_style(settings), cases, !repeats.is_several(), rerun))
 }
 
-/// The reporters that write files.
-///
-/// # Errors
-/// [`ReportError`] if a report's file cannot be written: better known before the run than after it.
+/// The reporters that write files, each of them or why its file cannot be written: that is better known before the run
+/// than after it.
 pub fn of_files(
     settings: &Settings,
     control: &Control,
     context: &Context,
     cases: &Arc<dyn Cases>,
     files: &mut ReportFiles,
-) -> Result<Vec<Box<dyn Reporter>>, ReportError> {
-    let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
+) -> Vec<Result<Box<dyn Reporter>, ReportError>> {
+    fn boxed(reporter: impl Reporter + 'static) -> Box<dyn Reporter> {
+        Box::new(reporter)
+    }
+    let mut reporters = Vec::new();
     let (context, cases) = (|| context.clone(), || Arc::clone(cases));
     if let Some(path) = &settings.json_test_results {
         let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
-        reporters.push(Box::new(Json::new(files.file(path)?, context(), cases(), cutoff)));
+        reporters.push(files.results(path).map(|file| boxed(Json::new(file, context(), cases(), cutoff))));
     }
     if let Some(path) = &control.flakiness_results {
-        reporters.push(Box::new(Flakiness::new(files.file(path)?)));
+        reporters.push(files.results(path).map(Flakiness::new).map(boxed));
     }
     if let Some(path) = &control.ci_test_completion {
-        reporters.push(Box::new(Completion::new(files.log(path, true)?)));
+        reporters.push(files.log(path, true).map(Completion::new).map(boxed));
     }
     if let Some(path) = &settings.logfile {
-        reporters.push(Box::new(Tap::to_file(files.log(path, false)?)));
+        reporters.push(files.log(path, false).map(Tap::to_file).map(boxed));
     }
     if let Some(path) = &settings.junitout {
         let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");
-        reporters.push(Box::new(Junit::new(files.file(path)?, name, context(), cases())));
+        reporters.push(files.results(path).map(|file| boxed(Junit::new(file, name, context(), cases()))));
     }
-    Ok(reporters)
+    reporters
 }
 
 /// The reporter that writes `--write-expectations`.
@@ -275,17 +276,19 @@ pub fn of_files(
 /// [`ReportError`] if the file cannot be written, or is also one of `--expectations` and no plain list.
 pub fn of_expectations(
     settings: &Settings,
-    root: &Path,
+    context: &Context,
     tree: &Arc<Products>,
     files: &mut ReportFiles,
 ) -> Result<Option<Box<dyn Reporter>>, ReportError> {
     let Some(path) = &settings.write_expectations else { return Ok(None) };
-    let index = known_list(path, settings, root, tree)?;
-    let read = || std::fs::read(path).map_err(|source| ReportError::new(path, source));
-    let known = index.map(|_| read()).transpose()?;
-    let tree = Arc::clone(tree);
+    let index = known_list(path, settings, &context.root, tree)?;
+    let old = match index {
+        Some(_) => OldList::Updated(std::fs::read(path).map_err(|source| ReportError::new(path, source))?),
+        None => OldList::replaced(path, context),
+    };
+    let (tree, cases) = (Arc::clone(tree), Arc::clone(tree));
     let find = Box::new(move |tests: &_| tree.listed_tests(index, tests));
-    Ok(Some(Box::new(Expectations::new(files.file(path)?, known, find))))
+    Ok(Some(Box::new(Expectations::new(files.file(path)?, old, find, cases))))
 }
 
 /// Waits for a signal that ends a program.

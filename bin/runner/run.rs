@@ -11,7 +11,7 @@ use flotilla_actors::execution::process::OutputViewer;
 use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
 use flotilla_actors::run::{WatchOptions, drive};
 use flotilla_actors::{Reporter, RunError, RunOptions, StopSource};
-use flotilla_messages::{Cases, Program, RunHeader};
+use flotilla_messages::{Cases, Omission, Program, RunHeader};
 use flotilla_suites::{Framework, Products, Shard, has_suite, is_node};
 
 use crate::helper_process;
@@ -115,8 +115,10 @@ pub struct Run<'a> {
     pub framework: Framework,
     /// Prints what did not run, before the summary.
     pub left_out: Option<Box<dyn Reporter>>,
-    /// Whether the run fails because of that.
-    pub is_lacking: bool,
+    /// What it leaves out, and so cannot pass.
+    pub omissions: Vec<Omission>,
+    /// What chose the tests, apart from the shard.
+    pub selection: String,
     /// How to run the failed tests again.
     pub rerun: Option<Rerun>,
 }
@@ -152,7 +154,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         };
         let mut network = find_peers(request, run.history.as_ref()).await?;
         let mut options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
-        let mut files = if settings.sandbox { ReportFiles::guarding(root) } else { ReportFiles::default() };
+        let mut files = ReportFiles::for_tree(root, settings.sandbox);
         let mut reporters = reporters(&mut run, &context, &mut files)?;
         let store = run.history.as_ref().filter(|_| !settings.no_record).map(History::store);
         let mut recording = run.logs.start(store, &mut files, &|| encoder(&run, &context, jobs))?;
@@ -161,6 +163,8 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         reporters.extend(network.progress(root));
         if let Some(peers) = &mut options.peers {
             peers.inputs.withheld.extend(own_outputs(&files));
+            // The reports of an earlier run were there when the inputs were chosen.
+            peers.inputs.chosen.retain(|place| files.paths().all(|report| report != root.join(place)));
         }
         // Without a reader, a run that writes nothing else is of no use to anybody.
         let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;
@@ -184,7 +188,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
             // Actors that have not started yet would start while the system shuts down, and panic.
             actix_rt::task::yield_now().await;
         }
-        let code = result?.exit_code();
+        let code = result?.conclusion().exit_code;
         Ok(if all_written && all_logged { code } else { LOST_REPORT })
     })
 }
@@ -232,11 +236,7 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
         by_module: tree.has_labels() && is_node(root),
         ..context.recorded_in(recording::invocation(root))
     };
-    let facts = TreeFacts {
-        tree: Arc::clone(tree),
-        failed_files: context.failed_files.clone(),
-        is_lacking: run.is_lacking,
-    };
+    let facts = TreeFacts { tree: Arc::clone(tree), failed_files: context.failed_files.clone() };
     let variants: Vec<String> = tree.descriptions().into_iter().flat_map(|one| one.variants).collect();
     Encoder { info, facts: Box::new(facts), secrets: recording::secrets(settings).without(&variants) }
 }
@@ -307,6 +307,7 @@ fn options(
         },
         // With --until-fail, the total timeout is the regular end, once every test has run.
         timeout_fails: if control.until_fail { run.first } else { !tree.is_v8() },
+        omissions: std::mem::take(&mut run.omissions),
         total_timeout: run.total_timeout,
         unsorted: settings.no_sorting || tree.shuffle().is_some(),
         history: run.history.as_ref().map(History::known),
@@ -360,8 +361,10 @@ fn reporters(
     reporters.extend(reporters::of_github(settings, control, context, files));
     // Nothing is printed after the summary but errors of files.
     reporters.push(reporters::of_ending(settings, tree.repeats(), cases(), run.rerun.clone()));
-    reporters.extend(reporters::of_files(settings, control, context, &run.cases, files)?);
-    reporters.extend(reporters::of_expectations(settings, root, tree, files)?);
+    for reporter in reporters::of_files(settings, control, context, &run.cases, files) {
+        reporters.push(reporter?);
+    }
+    reporters.extend(reporters::of_expectations(settings, context, tree, files)?);
     reporters.extend(reporters::of_logs(settings, control, tree.writes_logs(), files)?);
     let rewrites = special.regenerate_expected_files;
     // The recorder comes last, so that people do not wait for it.
@@ -384,6 +387,7 @@ fn context(run: &Run<'_>, program: &Path) -> Context {
         kept: run.kept.clone(),
         failed_files: FailedFiles::below(cache_directory().map(|dir| dir.join("failed"))),
         again: again(program, root, settings),
+        selection: run.selection.clone(),
         shard: run.shard.map_or((0, 1), Shard::id_and_count),
         framework: run.framework.as_str(),
     }

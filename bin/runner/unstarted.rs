@@ -1,10 +1,11 @@
-//! The reports of a run that ends before its first test starts: by a signal while tests are listed, or because something
-//! cannot be read. Otherwise, the files and the record of an earlier run would pass for those of this one.
+//! The reports of a run that ends before its first test starts: by a signal while tests are listed, or by an error.
+//! Otherwise, the files and the record of an earlier run would pass for those of this one.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use flotilla_actors::RunError;
 use flotilla_messages::{
     CaseId, Cases, Counts, Entry, Event, EventKind, RunEnd, RunStats, StopReason, Summary, TestCase,
     Unrunnable,
@@ -12,15 +13,18 @@ use flotilla_messages::{
 use flotilla_suites::Repeats;
 
 use crate::record::{Encoder, LogWriter, RecordStore, RunFacts};
-use crate::report::{Context, FailedFiles, ReportFiles, Reported, ShownOutput};
+use crate::report::{
+    Conformance, Console, Context, FailedFiles, ReportError, ReportFiles, Reported, Scorer, ShownOutput, Tap,
+};
 use crate::runner::builds::Builds;
+use crate::runner::cli::Cli;
 use crate::runner::control::Control;
 use crate::runner::error::AppError;
-use crate::runner::opening;
 use crate::runner::recording::{self, EventLogs, Recording};
 use crate::runner::reporters;
 use crate::runner::run::{self, LOST_REPORT};
-use crate::runner::settings::Settings;
+use crate::runner::settings::{Progress, Settings};
+use crate::runner::{left_out, opening};
 
 /// What the reports need to know. The list of `--write-expectations` stays as it was: no test has said anything new.
 #[derive(Clone)]
@@ -28,41 +32,63 @@ pub struct Unstarted {
     settings: Settings,
     control: Control,
     builds: Builds,
+    conformance: Option<PathBuf>,
     root: PathBuf,
     logs: EventLogs,
     begun: Instant,
 }
 
 impl Unstarted {
-    /// Prepares for a run of this tree that begins now.
-    pub fn new(
-        settings: &Settings,
-        control: &Control,
-        builds: &Builds,
-        root: &Path,
-        logs: EventLogs,
-    ) -> Self {
+    /// Prepares for a run that begins now. Until [`Self::configure`], only the reports of the command line are known.
+    pub fn new(cli: &Cli, logs: EventLogs) -> Self {
         Self {
-            settings: settings.clone(),
-            control: control.clone(),
-            builds: builds.clone(),
-            root: root.to_owned(),
+            // Without a tree, there is no place for a record.
+            settings: Settings { no_record: true, ..cli.settings.clone() },
+            control: cli.control.clone(),
+            builds: cli.builds.clone(),
+            conformance: cli.test262.conformance.clone(),
+            root: std::env::current_dir().unwrap_or_default(),
             logs,
             begun: Instant::now(),
         }
     }
 
+    /// Takes the tree and all its settings into account.
+    pub fn configure(&mut self, settings: &Settings, root: &Path) {
+        self.settings = settings.clone();
+        self.root = root.to_owned();
+    }
+
+    /// Where the event log goes.
+    pub fn logs(&self) -> EventLogs {
+        self.logs.clone()
+    }
+
     /// Writes the reports and prints the summary. Returns the exit code. Must not be called in an actix `System`.
     pub fn interrupted(&self, reason: StopReason) -> u8 {
         let end = self.end(reason, None);
-        if self.write(&end, true, Some(&self.logs)) { end.summary.exit_code() } else { LOST_REPORT }
+        if self.write(&end, Some(&self.logs)) { end.conclusion().exit_code } else { LOST_REPORT }
     }
 
-    /// Writes the reports of a run that cannot begin for this reason, which is not printed.
+    /// Writes the reports of a run that cannot begin for this reason, which is printed already.
     pub fn failed(&self, error: &AppError) {
-        // A run that got this far has ended its own log.
-        let logs = Some(&self.logs).filter(|_| !matches!(error, AppError::Run(run::Error::Run(_))));
-        self.write(&self.end(StopReason::Broken, Some(error.to_string())), false, logs);
+        let cause = Some(error.to_string());
+        match error {
+            // A run that breaks off in order has written its own reports.
+            AppError::Run(run::Error::Run(RunError::Broken(_))) => {}
+            // A run that got this far has ended its own log.
+            AppError::Run(run::Error::Run(_)) => drop(self.write(&self.end(StopReason::Broken, cause), None)),
+            _ => {
+                let end = self.end(StopReason::CouldNotStart { exit_code: error.exit_code() }, cause);
+                self.write(&end, self.may_write_events().then_some(&self.logs));
+            }
+        }
+    }
+
+    /// The error may have come before the run has checked that `--events` names no file of another kind.
+    fn may_write_events(&self) -> bool {
+        let suites = left_out::test_root(&self.root, &self.settings);
+        self.control.events.as_ref().is_none_or(|path| recording::check_events(path, &suites).is_ok())
     }
 
     fn end(&self, stopped: StopReason, cause: Option<String>) -> RunEnd {
@@ -88,7 +114,7 @@ impl Unstarted {
     }
 
     /// Returns whether all reports were written.
-    fn write(&self, end: &RunEnd, shown: bool, logs: Option<&EventLogs>) -> bool {
+    fn write(&self, end: &RunEnd, logs: Option<&EventLogs>) -> bool {
         let context = Context {
             root: self.root.clone(),
             builtin: Vec::new(),
@@ -97,21 +123,31 @@ impl Unstarted {
             failed_files: FailedFiles::default(),
             kept: None,
             again: Vec::new(),
+            selection: String::new(),
             shard: (0, 1),
             framework: "",
         };
         let cases: Arc<dyn Cases> = Arc::new(NoCases);
-        let mut files = ReportFiles::default();
-        let mut reporters =
-            match reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files) {
-                Ok(reporters) => reporters,
-                Err(error) => {
-                    notice!("runner: {error}");
-                    return false;
-                }
-            };
+        let mut files = ReportFiles::for_tree(&self.root, self.settings.sandbox);
+        let mut opened = reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files);
+        if let Some(path) = &self.conformance {
+            let scorer = Scorer::new(Box::new(|_| None), Vec::new());
+            let reporter = |file| Box::new(Conformance::new(Console::monochrome(), Some(file), scorer)) as _;
+            opened.push(files.file(path).map(reporter));
+        }
+        // One file that cannot be written is no reason to leave the others as they are.
+        let all_opened = opened.iter().all(Result::is_ok);
+        let tell = |error: &ReportError| {
+            if end.cause != Some(error.to_string()) {
+                notice!("runner: {error}");
+            }
+        };
+        let mut reporters = Vec::from_iter(opened.into_iter().flat_map(|one| one.inspect_err(tell)));
         reporters.extend(reporters::of_github(&self.settings, &self.control, &context, &files));
-        if shown {
+        if self.settings.progress == Some(Progress::Tap) {
+            reporters.push(Box::new(Tap::new(Console::monochrome())));
+        }
+        if end.cause.is_none() {
             reporters.push(reporters::of_ending(&self.settings, Repeats::Once, cases, None));
         }
         let encoder = || Encoder {
@@ -119,9 +155,13 @@ impl Unstarted {
             facts: Box::new(NoCases),
             secrets: recording::secrets(&self.settings),
         };
-        let recording = logs
-            .map_or_else(|| Ok(Recording::default()), |logs| logs.start(self.store(), &mut files, &encoder));
-        let recording = recording.inspect_err(|error| notice!("runner: {error}"));
+        // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.
+        let is_typo = end.conclusion().exit_code == 2 && files.is_empty() && self.control.events.is_none();
+        let recording = logs.map_or_else(
+            || Ok(Recording::default()),
+            |logs| logs.start(self.store().filter(|_| !is_typo), &mut files, &encoder),
+        );
+        let recording = recording.inspect_err(tell);
         reporters.extend(recording.iter().flat_map(|recording| &recording.writer).map(LogWriter::reporter));
         let kinds = [EventKind::RunStarted(Box::default()), EventKind::RunFinished(Box::new(end.clone()))];
         for (kind, elapsed) in kinds.into_iter().zip([Duration::ZERO, end.summary.elapsed]) {
@@ -132,7 +172,7 @@ impl Unstarted {
         actix_rt::System::new().block_on(async {
             let all_written = files.finish(reporters::interrupted()).await;
             let Ok(mut recording) = recording else { return false };
-            recording.finish().await && all_written
+            recording.finish().await && all_written && all_opened
         })
     }
 }

@@ -10,11 +10,12 @@ use crate::header::RunHeader;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Output, Verdict};
 use crate::placement::{Place, Placement};
-use crate::summary::{Asked, RunEnd, RunStats, RunningTest, StopReason};
+use crate::run_end::RunEnd;
+use crate::summary::{Asked, RunStats, RunningTest, StopReason};
 use crate::warm::Warmth;
 
-/// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the exit
-/// code; reporters only show them.
+/// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the
+/// conclusion; reporters only show them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// The wall-clock time. It can jump, because the clock may be set during the run.
@@ -166,8 +167,9 @@ pub struct TestReport {
     pub attempt: u32,
     /// The time that it took in addition to the run time of its process.
     pub times: Times,
-    /// The peer on which the outcome was unexpected, if the confirmation on this machine was as expected.
-    pub differs_on: Option<String>,
+    /// A peer's attempt that failed or was skipped, if the confirmation on this machine did neither. It does not count,
+    /// but may show a real fault of the engine.
+    pub refuted: Option<Box<TestReport>>,
     /// The files of this attempt that changed under the run.
     pub changed: ChangedInputs,
     /// The earlier attempts that count, in order. All had unexpected outcomes, and their own `earlier` is empty.
@@ -189,6 +191,21 @@ impl TestReport {
     /// Whether the outcome was unexpected at first and expected in a rerun of the same run.
     pub fn flaky(&self) -> bool {
         self.as_expected && !self.earlier.is_empty()
+    }
+
+    /// The peer whose attempt was [refuted](Self::refuted).
+    pub fn differs_on(&self) -> Option<&str> {
+        self.refuted.as_ref()?.place.peer()
+    }
+
+    /// The attempts with unexpected outcomes, in order, with a refuted one.
+    pub fn failed_attempts(&self) -> impl Iterator<Item = &Self> {
+        self.refuted.as_deref().into_iter().chain(self.attempts()).filter(|attempt| !attempt.as_expected)
+    }
+
+    /// Whether the test makes its run fail, given [`RunHeader::flaky_fails`].
+    pub fn counts_as_failure(&self, flaky_fails: bool) -> bool {
+        !self.as_expected || (flaky_fails && self.flaky())
     }
 
     /// Whether the test did not run, because it passed in an earlier run with the same inputs.

@@ -21,6 +21,8 @@ pub struct RunHeader {
     pub unused_rules: Vec<String>,
     /// Why all tests run on this machine, if no peer can be asked.
     pub local_only: Option<String>,
+    /// Whether a flaky test makes the run fail, for reports that give each verdict at once.
+    pub flaky_fails: bool,
 }
 
 /// One build under test.

@@ -20,6 +20,8 @@
 //! | [`event`] | the one event type that feeds every reporter |
 //! | [`header`] | what a run is about to do |
 //! | [`summary`] | how far a run is, and how it went |
+//! | [`conclusion`] | what a run amounts to: the source of the exit code and of every report |
+//! | [`run_end`] | all that a run's last event tells |
 //! | [`datagram`] | the signed UDP datagrams by which peers find each other |
 //! | [`confinement`] | how well a machine confines the tests of its clients |
 //! | [`label`] | what a machine calls itself |
@@ -31,6 +33,7 @@
 //! | [`amount`] | formats amounts for users |
 //! | [`quoted`] | names of tests in quotes, where they could mean something else |
 //! | [`shell_words`] | commands for pasting into a shell |
+//! | [`file_times`] | when the times of a file prove that it has not changed |
 //! | [`hash`] | the hash that identifies a test across runs |
 //! | [`nearest`] | the known name that a person may have meant |
 //! | [`untrusted`] | text from other machines, made fit for a log, a terminal and a report |
@@ -44,6 +47,7 @@ pub mod amount;
 mod arg;
 pub mod case;
 pub mod changed;
+pub mod conclusion;
 pub mod confinement;
 pub mod content;
 pub mod datagram;
@@ -70,6 +74,7 @@ pub mod port;
 pub mod process_setup;
 pub mod quoted;
 pub mod recipe;
+pub mod run_end;
 pub mod shell_words;
 pub mod skip;
 pub mod statement;
@@ -84,6 +89,7 @@ pub use case::{
     Unrunnable,
 };
 pub use changed::ChangedInputs;
+pub use conclusion::{Conclusion, Omission, RunOutcome};
 pub use confinement::Extent;
 pub use content::TestContent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
@@ -102,10 +108,8 @@ pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict};
 pub use placement::{Place, Placement, Why};
 pub use process_setup::{ProcessSetup, Streams, Supplied};
 pub use recipe::{Part, Recipe, RecipeError};
+pub use run_end::{FlakyTest, InfraError, PeerShare, RunEnd};
 pub use skip::{Skip, SkippedTest};
-pub use summary::{
-    Asked, Counts, FlakyTest, InfraError, PeerShare, RunEnd, RunStats, RunStatus, RunningTest, StopReason,
-    Summary,
-};
+pub use summary::{Asked, Counts, RunStats, RunStatus, RunningTest, StopReason, Summary};
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
 pub use warm::{WarmRun, Warmth};

@@ -1,13 +1,11 @@
 //! The counts and the summary of a run.
 
-use std::collections::BTreeMap;
+use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::case::CaseId;
 use crate::name::TestName;
-use crate::outcome::Outcome;
 use crate::placement::Place;
 
 /// The reason why a run ends before its last test.
@@ -23,10 +21,35 @@ pub enum StopReason {
     TotalTimeout,
     /// The run cannot go on: listing failed, or no executor is left.
     Broken,
-    /// Only tests are left that no executor can finish: [`RunEnd::infra_errors`].
+    /// Only tests are left that no executor can finish: [`RunEnd::infra_errors`](crate::RunEnd::infra_errors).
     Infrastructure,
     /// A file of an engine has other content than when the run began.
     EngineChanged,
+    /// An error came before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
+    CouldNotStart {
+        /// The exit code for that error.
+        exit_code: u8,
+    },
+}
+
+/// Formats a few words for the summary and for reports: `stopped after 100 failures: --exit-after-n-failures`.
+impl fmt::Display for StopReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Interrupted => "interrupted",
+            Self::Terminated => "terminated",
+            Self::TotalTimeout => "total timeout: --total-timeout-sec",
+            // The option is not named: --until-fail stops there as well.
+            Self::TooManyFailures(1) => "stopped after the first failure",
+            Self::TooManyFailures(count) => {
+                return write!(f, "stopped after {count} failures: --exit-after-n-failures");
+            }
+            Self::EngineChanged => "the engine has changed",
+            Self::Broken => "the run was aborted",
+            Self::Infrastructure => "infrastructure error",
+            Self::CouldNotStart { .. } => "the run could not start",
+        })
+    }
 }
 
 /// The numbers of tests by verdict.
@@ -38,7 +61,7 @@ pub struct Counts {
     pub flaky: u64,
     /// Those of `expected` that failed, crashed or timed out, without the flaky ones.
     pub failed_as_expected: u64,
-    /// Those of `expected` that skipped themselves ([`Outcome::Skip`]).
+    /// Those of `expected` that skipped themselves ([`Outcome::Skip`](crate::Outcome::Skip)).
     #[serde(default)]
     pub skipped: u64,
     /// Tests, with any outcome, that left processes behind.
@@ -170,133 +193,22 @@ impl Summary {
         self.not_run > 0 || !self.listing_complete
     }
 
-    /// The exit code of the process, as in V8. It depends only on outcomes and on what ended the run.
-    ///
-    /// 0: all outcomes were expected; 1: some were not, or some tests were flaky and [`Self::flaky_fails`] is set, or
-    /// the total timeout cut tests off and [`Self::timeout_fails`] is set; 2: no test ran; 3: interrupted; 4:
-    /// terminated; 5: the run was aborted, its engine changed, or it had infrastructure errors.
-    pub fn exit_code(&self) -> u8 {
-        match self.stopped {
-            Some(StopReason::Interrupted) => 3,
-            Some(StopReason::Terminated) => 4,
-            Some(StopReason::Broken | StopReason::Infrastructure | StopReason::EngineChanged) => 5,
-            _ if self.counts.infra_errors > 0 => 5,
-            _ if self.counts.unexpected > 0 => 1,
-            _ if self.flaky_fails && self.counts.flaky > 0 => 1,
-            Some(StopReason::TotalTimeout) if self.timeout_fails && self.is_partial() => 1,
-            _ if self.counts.finished() == 0 => 2,
-            _ => 0,
-        }
-    }
-}
-
-/// The end of a run, with the data for its last lines.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RunEnd {
-    /// The result.
-    pub summary: Summary,
-    /// The listed tests without a verdict, in the order of the listing: [`Summary::not_run`] of them.
-    pub not_run: Vec<CaseId>,
-    /// Those of `not_run` that no executor could finish.
-    pub infra_errors: Vec<InfraError>,
-    /// The tests that were flaky, in the order of their verdicts.
-    pub flaky: Vec<FlakyTest>,
-    /// Each peer's share, by the peer's name.
-    pub peers: BTreeMap<String, PeerShare>,
-    /// What broke the run off, if that is known.
-    pub cause: Option<String>,
-}
-
-impl RunEnd {
-    /// The end of a run that broke off at this progress, before it could end in order.
-    pub fn broken(stats: RunStats, elapsed: Duration, cause: String) -> Self {
-        let summary = Summary {
-            counts: stats.counts,
-            skipped: stats.counts.skipped,
-            not_run: stats.listed.saturating_sub(stats.counts.finished()),
-            listing_complete: stats.listing_complete,
-            stopped: Some(StopReason::Broken),
-            elapsed,
-            flaky_fails: false,
-            timeout_fails: false,
+    /// Formats the number of tests without a verdict, with the reason: `5 not run (interrupted)`; `None` if the run did
+    /// not end early.
+    pub fn not_run_text(&self) -> Option<String> {
+        let reason = self.stopped?;
+        let errors = self.counts.infra_errors;
+        let others = match (self.not_run.saturating_sub(errors), self.listing_complete) {
+            (0, true) => reason.to_string(),
+            (0, false) => format!("not all tests were listed ({reason})"),
+            (count, true) => format!("{count} not run ({reason})"),
+            (count, false) => format!("{count} or more not run ({reason})"),
         };
-        Self { cause: Some(cause), ..Self::of(summary) }
-    }
-
-    /// The end of a run in which every test has a verdict, without flaky tests and peers.
-    pub fn of(summary: Summary) -> Self {
-        let (not_run, infra_errors, flaky, peers) = Default::default();
-        Self { summary, not_run, infra_errors, flaky, peers, cause: None }
-    }
-}
-
-/// An infrastructure error: a test that no executor could finish. It has neither passed nor failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InfraError {
-    /// The test's number.
-    pub test: CaseId,
-    /// What happened; reads well after the test's name and a colon.
-    pub reason: String,
-}
-
-/// A test whose outcome was first unexpected, then expected in a rerun.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FlakyTest {
-    /// Its names.
-    pub name: TestName,
-    /// The outcome and the place of each attempt that counts, in order.
-    pub attempts: Vec<(Outcome, Place)>,
-}
-
-/// A peer's share in a run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerShare {
-    /// The number of tests whose verdict comes from this peer.
-    pub tests: u64,
-    /// Whether it was asked to join. Short runs end before they ask peers.
-    pub asked: bool,
-    /// Size of the packs that it was sent before it joined, in bytes; `None` if it never joined.
-    pub sent: Option<u64>,
-    /// The reason why it ran no tests, or no further tests; reads well after "NAME was not used: ".
-    pub out: Option<String>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn summary(expected: u64, unexpected: u64, stopped: Option<StopReason>) -> Summary {
-        Summary {
-            counts: Counts { expected, unexpected, ..Counts::default() },
-            skipped: 0,
-            not_run: 0,
-            listing_complete: true,
-            stopped,
-            elapsed: Duration::ZERO,
-            flaky_fails: false,
-            timeout_fails: true,
-        }
-    }
-
-    #[test]
-    fn exit_codes_are_v8s() {
-        assert_eq!(summary(3, 0, None).exit_code(), 0);
-        assert_eq!(summary(3, 1, None).exit_code(), 1);
-        assert_eq!(summary(0, 0, None).exit_code(), 2);
-        assert_eq!(summary(3, 1, Some(StopReason::Interrupted)).exit_code(), 3);
-        assert_eq!(summary(0, 0, Some(StopReason::Terminated)).exit_code(), 4);
-        assert_eq!(summary(3, 100, Some(StopReason::TooManyFailures(100))).exit_code(), 1);
-        for (unexpected, code) in [(0, 0), (1, 1)] {
-            assert_eq!(summary(3, unexpected, Some(StopReason::TotalTimeout)).exit_code(), code);
-        }
-        let mut cut_off = Summary { not_run: 5, ..summary(3, 0, Some(StopReason::TotalTimeout)) };
-        assert_eq!(cut_off.exit_code(), 1, "5 tests have no verdict");
-        cut_off.timeout_fails = false;
-        assert_eq!(cut_off.exit_code(), 0, "as in V8");
-        let mut flaky = summary(3, 0, None);
-        flaky.counts.flaky = 1;
-        assert_eq!(flaky.exit_code(), 0);
-        flaky.flaky_fails = true;
-        assert_eq!(flaky.exit_code(), 1);
+        let counted = format!("{errors} infrastructure error{}", if errors == 1 { "" } else { "s" });
+        Some(match reason {
+            StopReason::Infrastructure => counted,
+            _ if errors > 0 => format!("{counted}, {others}"),
+            _ => others,
+        })
     }
 }

@@ -278,7 +278,7 @@ fn an_unsupported_suite_of_the_default_group_makes_exit_code_1() {
     let tree = checkout();
     tree.file("tools/testrunner/base_runner.py", "TEST_MAP = {'default': ['brand-new', 'mjsunit']}\n");
     tree.file("test/brand-new/brand-new.status", "[]");
-    ends(&tree.run(&[]), 1, &["unsupported suites were skipped: brand-new", "exit code 1"]);
+    ends(&tree.run(&[]), 1, &["Left out: unsupported suites: brand-new", "The run is incomplete."]);
     assert_eq!(ran_tests(&tree), ["a", "b"]);
     ends(&tree.run(&["--missing=skip"]), 0, &["brand-new"]);
 }

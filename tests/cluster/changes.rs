@@ -150,7 +150,7 @@ async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() 
     let joined =
         |event: &EventKind| matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }));
     let ran = with_changed_helper(1, ["exit 0", "exit 1"], joined).await;
-    assert_eq!((ran.summary().counts.passed(), ran.summary().exit_code()), (1, 0));
+    assert_eq!((ran.summary().counts.passed(), ran.exit_code()), (1, 0));
     let note = "failed with a changed test/mjsunit/helper.sh, then ran with the scanned content";
     assert_eq!(ran.reports().next().unwrap().changed_note().as_deref(), Some(note));
     assert!(ran.events().any(|event| matches!(event, EventKind::Rerun(report) if report.changed.files == ["test/mjsunit/helper.sh"])));
@@ -160,10 +160,10 @@ async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() 
 async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong() {
     let confirms = |event: &EventKind| matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. }));
     let ran = with_changed_helper(6, ["exit 1", "exit 0"], confirms).await;
-    assert_eq!(ran.summary().exit_code(), 1);
+    assert_eq!(ran.exit_code(), 1);
     for report in ran.reports() {
         let here = report.place == Place::Local;
-        assert_eq!((report.as_expected, !report.changed.is_empty(), &report.differs_on), (here, here, &None));
+        assert_eq!((report.as_expected, !report.changed.is_empty(), report.differs_on()), (here, here, None));
     }
 }
 
@@ -190,7 +190,7 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     })
     .await;
     cluster.end().await;
-    assert_eq!((ran.summary().counts.passed(), ran.summary().exit_code()), (6, 0));
+    assert_eq!((ran.summary().counts.passed(), ran.exit_code()), (6, 0));
 }
 
 /// Runs all tests on a peer, and calls `change` between the scan and the transfer.

@@ -53,7 +53,7 @@ async fn against(manners: &[Manner], said: Option<&str>) {
     let tree = open(&fixture, 60);
     let cluster = cluster(1).await;
     let ran = ran(&cluster, &fixture, &tree, manners, ConfirmFailures::Auto).await;
-    assert_eq!(ran.summary().exit_code(), 1, "{:?}", ran.notices());
+    assert_eq!(ran.exit_code(), 1, "{:?}", ran.notices());
     // One verdict per test, and the right one.
     assert_eq!(ran.verdicts().len(), 24);
     for report in ran.reports() {
@@ -97,7 +97,7 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
     // No result of a liar is confirmed, and each liar reports failures for the other one's tests.
     let manners = [Manner::AnswersForOthers; 2];
     let ran = ran(&cluster, &fixture, &tree, &manners, ConfirmFailures::Off).await;
-    assert_eq!(ran.summary().exit_code(), 0, "{:?}", ran.notices());
+    assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
     assert_eq!(ran.verdicts().len(), 40);
     // The liars got tests, and the first results for them counted.
     assert!(ran.places().contains_key("liar"), "{:?}", ran.places());
@@ -116,7 +116,7 @@ async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are
     let tree = open(&fixture, 60);
     let cluster = cluster(1).await;
     let ran = ran(&cluster, &fixture, &tree, &[Manner::Passes], ConfirmFailures::Auto).await;
-    assert_eq!(ran.summary().exit_code(), 0, "{:?}", ran.notices());
+    assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
     assert!(ran.reports().all(|report| report.outcome == Outcome::Fail && report.as_expected));
     assert!(ran.notices().iter().any(|notice| notice.contains("liar")), "{:#?}", ran.notices());
     cluster.end().await;

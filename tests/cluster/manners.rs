@@ -30,6 +30,6 @@ async fn a_link_out_of_the_tree_or_a_pipe_bars_only_the_tests_that_name_it() {
         "{notices:?}"
     );
     let both = run(1).await;
-    assert_eq!((both.summary().exit_code(), both.reports().count()), (0, 7), "{:?}", both.notices());
+    assert_eq!((both.exit_code(), both.reports().count()), (0, 7), "{:?}", both.notices());
     cluster.end().await;
 }

@@ -23,12 +23,7 @@ async fn what_fails_on_a_peer_alone_is_flaky_and_this_machine_says_so() {
     options.reruns = reruns(1);
     let ran = Ran::of(options, &tree).await;
     let counts = ran.summary().counts;
-    assert_eq!(
-        (counts.unexpected, counts.expected, ran.summary().exit_code()),
-        (0, 60, 0),
-        "{:?}",
-        ran.notices()
-    );
+    assert_eq!((counts.unexpected, counts.expected, ran.exit_code()), (0, 60, 0), "{:?}", ran.notices());
     assert!(counts.flaky > 0, "the peer ran none: {:?}", ran.places());
     let flaky: Vec<_> = ran.reports().filter(|report| report.flaky()).collect();
     assert_eq!(flaky.len() as u64, counts.flaky);

@@ -16,7 +16,7 @@ use flotilla_actors::run::scheduler::ConfirmFailures;
 use flotilla_actors::run::{PeersOptions, RunError, RunOptions, StopRequest, StopSource, drive};
 use flotilla_actors::trust::identity::Ports;
 use flotilla_messages::packet::{Engine, Native};
-use flotilla_messages::{Counts, Event, EventKind, RunHeader, Summary, TestReport};
+use flotilla_messages::{Counts, Event, EventKind, RunEnd, RunHeader, Summary, TestReport};
 use flotilla_suites::{Options, Tree};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
@@ -72,6 +72,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         reruns: Default::default(),
         flaky_fails: false,
         timeout_fails: false,
+        omissions: Vec::new(),
         total_timeout: None,
         unsorted: false,
         history: None,
@@ -146,7 +147,7 @@ impl Reporter for Watcher {
 
 /// The results of a run.
 pub struct Ran {
-    result: Result<Summary, RunError>,
+    result: Result<RunEnd, RunError>,
     events: Vec<EventKind>,
 }
 
@@ -171,6 +172,14 @@ impl Ran {
     }
 
     pub fn summary(&self) -> &Summary {
+        &self.end().summary
+    }
+
+    pub fn exit_code(&self) -> u8 {
+        self.end().conclusion().exit_code
+    }
+
+    fn end(&self) -> &RunEnd {
         self.result.as_ref().unwrap_or_else(|error| panic!("{error}: {:#?}", self.notices()))
     }
 
@@ -241,7 +250,7 @@ async fn verdicts_and_exit_code_are_the_same_on_one_machine_on_one_peer_and_on_t
     let tree = open(&fixture, 3);
     let root = fixture.root();
     let here = Ran::of(options(&root, 2, None), &tree).await;
-    assert_eq!(here.summary().exit_code(), 1);
+    assert_eq!(here.exit_code(), 1);
     assert_eq!(here.reports().count(), 27);
     let cluster = cluster(4).await;
     for of in [&[1][..], &[1, 2, 3]] {
@@ -310,7 +319,7 @@ async fn a_peer_that_leaves_amid_a_run_costs_no_verdict() {
         }
     })
     .await;
-    assert_eq!(ran.summary().exit_code(), 0);
+    assert_eq!(ran.exit_code(), 0);
     assert_eq!(ran.verdicts().len(), 60);
     let said = ran.notices().into_iter().find(|notice| notice.starts_with("lost peer1: "));
     assert!(said.unwrap().contains("the test says so"), "{said:?}");
@@ -347,7 +356,7 @@ async fn a_peer_that_does_not_trust_this_machine_is_named_and_the_run_continues_
     cluster.approve(0, 1).await;
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let ran = Ran::of(options, &tree).await;
-    assert_eq!(ran.summary().exit_code(), 0);
+    assert_eq!(ran.exit_code(), 0);
     let said = ran.notices().into_iter().find(|notice| notice.starts_with("peer1 is not used: "));
     assert!(said.unwrap().contains("the peer does not trust our key"), "{said:?}");
     cluster.down(1).await;
@@ -366,7 +375,7 @@ async fn an_interrupted_run_leaves_nothing_on_its_peers() {
         }
     })
     .await;
-    assert_eq!((ran.summary().exit_code(), ran.summary().not_run), (3, 3));
+    assert_eq!((ran.exit_code(), ran.summary().not_run), (3, 3));
     let mut polls = Polls::new();
     while !fixture.processes().is_empty() {
         assert!(polls.next().await, "processes are left on the peer");
@@ -383,7 +392,7 @@ async fn two_runs_at_once_both_get_through_one_peer() {
     let options = |tree| options(&tree_root(tree), 0, Some(peers(&cluster, tree, &[1])));
     let (one, other) = tokio::join!(Ran::of(options(one), one), Ran::of(options(other), other));
     for ran in [one, other] {
-        assert_eq!((ran.summary().exit_code(), ran.verdicts().len()), (0, 20));
+        assert_eq!((ran.exit_code(), ran.verdicts().len()), (0, 20));
     }
     cluster.end().await;
 }
@@ -476,7 +485,7 @@ async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other()
     }
     let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1, 2, 3])));
     let ran = Ran::of(options, &tree).await;
-    assert_eq!(ran.summary().exit_code(), 0, "{:?}", ran.notices());
+    assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
     let sent = sent(&ran);
     assert_eq!(sent.len(), 3, "{:?}", ran.notices());
     let all: f64 = sent.values().sum();
@@ -520,7 +529,7 @@ async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
         first.done().await;
     };
     let (ran, ()) = tokio::join!(Ran::of(options, &tree), change);
-    assert_eq!(ran.summary().exit_code(), 0);
+    assert_eq!(ran.exit_code(), 0);
     let said = ran
         .notices()
         .into_iter()

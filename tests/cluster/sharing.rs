@@ -45,7 +45,7 @@ async fn a_run_ends_beside_another_one_and_names_its_share() {
     let fixture = Fixture::with(&[("a", "exit 0")]);
     let tree = open(&fixture, 60);
     let ran = Ran::of(options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1]))), &tree).await;
-    assert_eq!(ran.summary().exit_code(), 0);
+    assert_eq!(ran.exit_code(), 0);
     assert!(
         ran.notices().contains(&"peer1 is shared: this run has 1/2 of 2 job slots"),
         "{:?}",

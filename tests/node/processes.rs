@@ -109,7 +109,7 @@ fn abort_on_timeout_sends_sigabrt() {
     ended(
         &tree.run(&["-t1", "--abort-on-timeout", "-p", "tap"]),
         1,
-        &["exitcode: -6\n  stack: |-\n    timeout"],
+        &["exitcode: -6\n  stack: |\n    timeout"],
     );
 }
 

@@ -36,9 +36,10 @@ fn the_list_says_when_what_where_and_how() {
     tree.file("whole", log);
     tree.file("cut", log.split_inclusive('\n').take(12).collect::<String>());
     tree.file("other", log.replace("mjsunit", "webkit"));
-    for words in ["runs import whole", "runs import cut", "runs merge 1 other"] {
+    for words in ["runs import whole", "runs import cut"] {
         runner(&tree, words, 0);
     }
+    says(&runner(&tree, "runs merge 1 other", 3), "which is incomplete: 24 not run (interrupted)");
     insta::assert_snapshot!(
         "list",
         ended(command(&tree, "runs list").env("TZ", "JST-9").spawn().unwrap(), 0).stdout()

@@ -52,11 +52,14 @@ fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_record() {
 fn a_run_that_cannot_begin_or_breaks_off_has_one_whole_log() {
     let (unreadable, no_host) = (mixed(), crate::support::test262::checkout());
     unreadable.status("[[");
-    for (tree, words) in [(unreadable, ""), (no_host, "--shell=/bin/false --host=qjs")] {
+    for (tree, words, cause) in
+        [(unreadable, "", "could_not_start"), (no_host, "--shell=/bin/false --host=qjs", "broken")]
+    {
         tree.file("log", include_str!("logs/1.0.ndjson"));
         runner(&tree, &format!("--events=log {words}"), 5);
-        assert_eq!(lines(&text(&tree, "log")).last().unwrap()["stopped"]["cause"], "broken");
-        assert_eq!(runner(&tree, "runs replay log", 5).stderr(), "");
+        assert_eq!(lines(&text(&tree, "log")).last().unwrap()["stopped"]["cause"], cause);
+        let replay = runner(&tree, "runs replay log", 5);
+        assert_eq!(replay.stderr().lines().count(), 1, "it names the cause: {}", replay.all());
     }
 }
 

@@ -9,6 +9,7 @@ mod machine;
 mod support;
 
 mod commands;
+mod conclusions;
 mod events;
 mod faults;
 mod kit;

@@ -166,7 +166,7 @@ impl Audit {
         room.count(
             VERDICTS,
             match verdict.place {
-                _ if verdict.differs_on.is_some() => "against the word of a peer",
+                _ if verdict.refuted.is_some() => "against the word of a peer",
                 _ if !verdict.earlier.is_empty() => "after reruns",
                 Place::Local => "from this machine",
                 Place::Peer(_) => "from a peer",
@@ -209,7 +209,8 @@ impl Audit {
             None if is_whole => (0, "exit 0, without local jobs"),
             stopped => panic!("one verdict: the run is stopped by {stopped:?}, and {missing:?} have none"),
         };
-        assert!(summary.exit_code() == code, "exit code: {} instead of {ending}", summary.exit_code());
+        let exit_code = end.conclusion().exit_code;
+        assert!(exit_code == code, "exit code: {exit_code} instead of {ending}");
 
         if plan.local_jobs > 0 && plan.confirm == ConfirmFailures::All && summary.stopped.is_none() {
             assert!(self.slandered.is_none(), "confirmation: a liar has made {:?} fail", self.slandered);

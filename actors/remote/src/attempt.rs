@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_actors::execution::executor::{Judged, LeaseResult};
+use flotilla_actors::execution::executor::LeaseResult;
 use flotilla_actors::execution::job_host::probe_failure;
-use flotilla_actors::execution::pool::{Conclusion, expected_output, setup_failure, trial_failure};
+use flotilla_actors::execution::pool::{RunEvidence, expected_output, setup_failure, trial_failure};
 use flotilla_messages::judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
@@ -67,32 +67,21 @@ impl Attempts {
         keep_output: bool,
         watch: &Watch<'_>,
     ) -> Result<RemoteEnding, RemoteError> {
-        let failed = |reason| Ok(RemoteEnding::Failed { outcome: Outcome::Fail, reason });
         let expected = expected_output(&case, self.planner.root());
-        let spec = match (self.planner.test(&case), &expected) {
-            // A test that skips itself needs no expected file.
-            (_, Err(reason)) if !case.judge.may_skip() => return failed(reason.clone()),
-            (Err(reason), _) => return failed(reason),
-            (Ok(spec), _) => spec,
+        let spec = match self.planner.test(&case) {
+            Ok(spec) => spec,
+            Err(reason) => return Ok(RemoteEnding::Failed { outcome: Outcome::Fail, reason }),
         };
         let run = async {
             self.trial(&case, watch).await?;
             self.judged(&case, &spec, expected.as_ref().ok().and_then(Option::as_deref), watch).await
         };
-        match (run.await, expected) {
-            (Ok(run), Err(reason)) if run.judgement.outcome != Outcome::Skip => failed(reason),
-            (Ok(run), _) => {
-                Ok(LeaseResult::Judged(Box::new(Judged::new(case, run))).into_ending(keep_output))
-            }
-            (
-                Err(
-                    RemoteError::Failed(reason)
-                    | RemoteError::Missing(reason)
-                    | RemoteError::Unstarted(reason),
-                ),
-                _,
+        match run.await {
+            Ok(run) => Ok(LeaseResult::of_run(case, run, expected.err()).into_ending(keep_output)),
+            Err(
+                RemoteError::Failed(reason) | RemoteError::Missing(reason) | RemoteError::Unstarted(reason),
             ) => Ok(RemoteEnding::Unable { reason }),
-            (Err(error), _) => Err(error),
+            Err(error) => Err(error),
         }
     }
 
@@ -139,7 +128,7 @@ impl Attempts {
         }
         let (compiled, cap) =
             (compiled("$TMPDIR"), usize::try_from(self.planner.packet.output_cap).unwrap_or(usize::MAX));
-        let conclusion = Conclusion {
+        let evidence = RunEvidence {
             case,
             expected,
             root: self.planner.root(),
@@ -147,7 +136,7 @@ impl Attempts {
             client: None,
             cap,
         };
-        Ok(conclusion.of(output, judgement))
+        Ok(evidence.of(output, judgement))
     }
 
     /// Returns the output of a test's own command. A setup command that fails is the fault of the place, as on a peer.

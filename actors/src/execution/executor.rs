@@ -9,7 +9,7 @@ use std::time::Duration;
 use actix::Message;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::{
-    Captured, CaseId, ChangedInputs, Judgement, Outcome, Output, TestCase, TestName, Unrunnable,
+    Captured, CaseId, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName, Unrunnable,
 };
 
 /// An executor's number within one run.
@@ -162,6 +162,25 @@ pub enum LeaseResult {
 }
 
 impl LeaseResult {
+    /// Returns the result of a test that ran. `unreadable` is why its expected file could not be read, if so. That is a
+    /// failure whatever is expected of the test, unless the run shows something that matters more, such as a crash.
+    pub fn of_run(case: TestCase, mut run: JudgedRun, unreadable: Option<String>) -> Self {
+        if let Some(reason) = unreadable
+            && matches!(run.judgement.outcome, Outcome::Pass | Outcome::Fail)
+        {
+            // An abort counts as a plain failure, and so does the crash of a shell's child. Their output has the stack.
+            if let Exit::Code(code @ ..128) = run.output.exit {
+                let ended =
+                    if code == 0 { String::new() } else { format!("; the test ended with exit code {code}") };
+                return Self::Failed(Box::new(Failed::of(case, reason + &ended)));
+            }
+            run.judgement.outcome = Outcome::Fail;
+            run.judgement.why = Some(format!("ended with {}; {reason}", run.output.exit));
+            run.difference = None;
+        }
+        Self::Judged(Box::new(Judged::new(case, run)))
+    }
+
     /// Joins a result from another process with its case.
     pub fn of_ending(case: TestCase, ending: RemoteEnding) -> Self {
         match ending {

@@ -13,6 +13,7 @@
 //! | `rate_limit` | limits how often something may happen |
 //! | `runtime` | whether the runtime of an arbiter still exists |
 //! | `shell` | what actors around pure cores have in common: a timer, effects |
+//! | `thread_limit` | names the limit on processes and threads |
 //!
 //! This wing has no threads and no state.
 
@@ -27,6 +28,7 @@ mod owner;
 pub(crate) mod rate_limit;
 pub(crate) mod runtime;
 pub(crate) mod shell;
+mod thread_limit;
 
 pub(crate) use address::{canonical, is_link_local};
 pub use address::{host_name, host_text};
@@ -39,3 +41,5 @@ pub use endpoint::Endpoint;
 pub(crate) use file_system::{has_reliable_times, lock_error, means_no_locks};
 pub use open_files::allow_descriptors;
 pub use owner::other_owner;
+pub(crate) use thread_limit::starting_threads;
+pub use thread_limit::{THREAD_LIMIT, explain_thread_panics, is_about_thread_limit};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext};
-use flotilla_messages::{Cases, EventKind, Place, Summary};
+use flotilla_messages::{Cases, EventKind, Place, RunEnd, RunHeader};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -56,7 +56,7 @@ pub fn run(
     cases: Arc<dyn Cases>,
     reporters: Vec<Box<dyn Reporter>>,
     stop: StopSource,
-) -> Result<Summary, RunError> {
+) -> Result<RunEnd, RunError> {
     actix_rt::System::new().block_on(async {
         let result = drive(options, cases, reporters, stop).await;
         if result.is_err() {
@@ -77,7 +77,7 @@ pub async fn drive(
     cases: Arc<dyn Cases>,
     reporters: Vec<Box<dyn Reporter>>,
     stop: StopSource,
-) -> Result<Summary, RunError> {
+) -> Result<RunEnd, RunError> {
     let jobs = NonZeroUsize::new(options.jobs);
     if jobs.is_none() && options.peers.is_none() {
         return Err(RunError::Nowhere);
@@ -256,6 +256,7 @@ fn start_actors(
         keep_passing_output: options.keep_passing_output,
         flaky_fails: options.flaky_fails,
         timeout_fails: options.timeout_fails,
+        omissions: std::mem::take(&mut options.omissions),
     };
     let all = Arc::clone(&cases);
     let limit = FailureLimit {
@@ -269,7 +270,8 @@ fn start_actors(
     };
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
-    let header = Box::new(std::mem::take(&mut options.header));
+    let header =
+        Box::new(RunHeader { flaky_fails: options.flaky_fails, ..std::mem::take(&mut options.header) });
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
     for news in options.unusable_peers.drain(..) {
         aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
@@ -333,7 +335,7 @@ async fn until_over(
     timer: &RunTimer,
     scheduler: &Addr<Scheduler>,
     mut terminal: RunTerminal<'_>,
-) -> Result<Summary, RunError> {
+) -> Result<RunEnd, RunError> {
     let mut requests = 0;
     let mut broken = None;
     let mut looks = actix_rt::time::interval(LOOK);
@@ -351,8 +353,8 @@ async fn until_over(
             }
         };
         match event {
-            Some(RunEvent::Done(summary)) => {
-                return broken.map_or(Ok(summary), |what| Err(RunError::Broken(what)));
+            Some(RunEvent::Done(end)) => {
+                return broken.map_or(Ok(*end), |what| Err(RunError::Broken(what)));
             }
             Some(RunEvent::Stop(request)) => {
                 requests += usize::from(request != StopRequest::ReaderLeft);

@@ -1,6 +1,6 @@
 //! The events that the future driving a run waits for.
 
-use flotilla_messages::Summary;
+use flotilla_messages::RunEnd;
 
 use super::request::StopRequest;
 use crate::kit::ActorDied;
@@ -9,7 +9,7 @@ use crate::kit::ActorDied;
 #[derive(Debug)]
 pub enum RunEvent {
     /// The run is over.
-    Done(Summary),
+    Done(Box<RunEnd>),
     /// A request to stop the run.
     Stop(StopRequest),
     /// Time is up for the executors: they did not end their tests after a request to stop.

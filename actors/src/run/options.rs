@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::packet::Engine;
-use flotilla_messages::{Fingerprint, PeerNews, RunHeader, Trial};
+use flotilla_messages::{Fingerprint, Omission, PeerNews, RunHeader, Trial};
 
 use crate::content::inputs::Selection;
 use crate::execution::pool::Permits;
@@ -66,6 +66,8 @@ pub struct RunOptions {
     pub flaky_fails: bool,
     /// Whether the run fails if `total_timeout` cuts tests off.
     pub timeout_fails: bool,
+    /// What the run leaves out of the selected tests.
+    pub omissions: Vec<Omission>,
     /// The run ends after this time; tests still running then get no verdict.
     pub total_timeout: Option<Duration>,
     /// True if tests start in the order in which they are found, rather than the longest first.

@@ -38,6 +38,7 @@ fn options() -> RunOptions {
         reruns: Default::default(),
         flaky_fails: false,
         timeout_fails: false,
+        omissions: Vec::new(),
         total_timeout: None,
         unsorted: false,
         history: None,
@@ -79,7 +80,7 @@ fn run_fake(
     let watcher = Watcher { seen: Rc::clone(&seen), at: Box::new(at) };
     let result = run(options, Arc::new(fake), vec![Box::new(watcher)], StopSource::Channel(stop));
     let incoming = seen.borrow().clone();
-    (result, incoming)
+    (result.map(|end| end.summary), incoming)
 }
 
 fn run_quietly(options: RunOptions, fake: Fake) -> (Summary, Vec<EventKind>) {
@@ -100,7 +101,7 @@ fn reports(incoming: &[EventKind]) -> Vec<&TestReport> {
 fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
     let (summary, incoming) = run_quietly(options(), Fake::scripts(50, "exit $(($0 % 2))"));
     assert_eq!((summary.counts.expected, summary.counts.unexpected, summary.not_run), (25, 25, 0));
-    assert_eq!(summary.exit_code(), 1);
+    assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);
     assert_eq!(incoming.last(), Some(&EventKind::RunFinished(Box::new(RunEnd::of(summary)))));
     assert!(incoming.contains(&EventKind::Listed { tests: 50, complete: true }));
     for test in (0..50).map(CaseId) {
@@ -118,7 +119,7 @@ fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
 fn an_empty_run_ends_at_once() {
     for is_empty in [false, true] {
         let (summary, incoming) = run_quietly(RunOptions { is_empty, ..options() }, Fake::scripts(0, ""));
-        assert_eq!(summary.exit_code(), 2);
+        assert_eq!(RunEnd::of(summary).conclusion().exit_code, 2);
         assert_eq!(incoming.len(), 3, "{incoming:?}");
     }
 }
@@ -191,7 +192,7 @@ fn a_stop_request_ends_running_tests_and_counts_the_unrun_ones() {
     let summary = result.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(30));
     assert_eq!((summary.counts.finished(), summary.not_run), (0, 5));
-    assert_eq!(summary.exit_code(), 4);
+    assert_eq!(RunEnd::of(summary).conclusion().exit_code, 4);
     assert!(incoming.contains(&EventKind::Stopping(StopReason::Terminated)));
 }
 
@@ -218,7 +219,7 @@ fn a_second_stop_request_kills_stubborn_tests() {
     options.jobs = 1;
     let (result, _) = run_fake(options, Fake { count: 1, make: Box::new(make) }, at, stop);
     let summary = result.unwrap();
-    assert_eq!(summary.exit_code(), 3);
+    assert_eq!(RunEnd::of(summary).conclusion().exit_code, 3);
     assert_eq!(summary.not_run, 1);
 }
 

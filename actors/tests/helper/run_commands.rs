@@ -82,6 +82,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         reruns: Default::default(),
         flaky_fails: false,
         timeout_fails: false,
+        omissions: Vec::new(),
         total_timeout: None,
         unsorted: false,
         history: None,
@@ -100,14 +101,14 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
     let first = Box::new(Printer { begun, started: false, ended: Rc::clone(&ended) });
     let stop = StopSource::Signals { with_reader: false, caught: Box::new(|| ()) };
     let run = drive(options, Arc::new(Commands { commands, timeout }), vec![first], stop);
-    let summary = actix_rt::System::new().block_on(async {
+    let end = actix_rt::System::new().block_on(async {
         tokio::select! {
-            summary = run => summary,
+            end = run => end,
             () = ended.notified(), if panics => panic!("as the option says"),
         }
     })?;
-    println!("{summary:?} whole {:?}", begun.elapsed());
-    Ok(summary.exit_code())
+    println!("{:?} whole {:?}", end.summary, begun.elapsed());
+    Ok(end.conclusion().exit_code)
 }
 
 /// Prints the time of the first test, failures and notices.

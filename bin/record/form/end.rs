@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flotilla_messages::{Counts, InfraError, PeerShare, RunEnd, Skip, SkippedTest, Summary};
+use flotilla_messages::{
+    Conclusion, Counts, InfraError, Omission, PeerShare, RunEnd, Skip, SkippedTest, Summary,
+};
 
-use super::values::{StopForm, TestForm, TestKey, bounded, nanos, os_string, text_of};
+use super::values::{StopForm, TestForm, TestKey, Word, bounded, each, nanos, os_string, text_of};
 
 forms! {
     /// A test that was not selected to run.
@@ -52,6 +54,12 @@ forms! {
         /// Whether all tests were listed.
         all_listed: bool,
     } optional {
+        /// `passed`, `failed`, `incomplete` or `could_not_start`. Only the first is green.
+        conclusion: Word,
+        /// What counts against the engine, in words.
+        failures: Vec<String>,
+        /// Why the run says less than it was asked to, in words.
+        gaps: Vec<String>,
         /// Why the run ended early.
         stopped: Option<StopForm>,
         /// What broke it off.
@@ -64,18 +72,18 @@ forms! {
         infrastructure_errors: Vec<InfraErrorForm>,
         /// The peers from which verdicts came.
         peers: BTreeSet<String>,
-        /// What it left out of the tree.
-        omissions: Omissions,
-    }
-
-    /// What a run left out of its tree.
-    struct Omissions {} optional {
-        /// Whether the run fails because programs are not built, or suites are not supported.
-        fail: bool,
+        /// What it left out of the selected tests.
+        omissions: Vec<OmissionForm>,
         /// The number of parts of the tree that were not understood.
         not_understood: usize,
-        /// Why suites were refused, each with its name.
-        refused: Vec<String>,
+    }
+
+    /// Tests that were selected but never listed.
+    struct OmissionForm {
+        /// What is left out, and why.
+        reason: String,
+        /// The lowest exit code of a run that leaves it out.
+        exit_code: u8,
     }
 
     /// A test that no machine could finish.
@@ -92,8 +100,8 @@ forms! {
 pub struct RunBrief {
     /// The summary.
     pub summary: Summary,
-    /// The exit code.
-    pub exit_code: u8,
+    /// The conclusion.
+    pub conclusion: Conclusion,
     /// The peers from which verdicts came.
     pub peers: Vec<String>,
 }
@@ -102,54 +110,48 @@ fn used_peers(peers: &BTreeMap<String, PeerShare>) -> BTreeSet<String> {
     peers.iter().filter(|(_, share)| share.tests > 0).map(|(name, _)| name.clone()).collect()
 }
 
-impl Omissions {
-    /// The exit code of a run with refused suites.
-    pub const REFUSED: u8 = 5;
-
-    /// Returns the lowest exit code of a run with these omissions.
-    pub fn exit_code(&self) -> u8 {
-        if self.refused.is_empty() { self.fail.into() } else { Self::REFUSED }
-    }
-}
-
 impl EndForm {
     /// Converts the end of a run, without what follows from earlier lines.
-    pub fn new(end: RunEnd, omissions: Omissions) -> Self {
-        let RunEnd { summary, infra_errors, cause, peers, not_run: _, flaky: _ } = end;
-        let Summary {
-            counts: _,
-            skipped,
-            not_run,
-            listing_complete,
-            stopped,
-            elapsed,
-            flaky_fails,
-            timeout_fails,
-        } = summary;
+    pub fn new(end: RunEnd) -> Self {
+        let RunEnd { summary, infra_errors, cause, peers, omissions, not_run: _, flaky: _ } = end;
         let error = |InfraError { test, reason }| InfraErrorForm { key: test.into(), reason };
-        Self {
-            exit_code: summary.exit_code().max(omissions.exit_code()),
-            duration_ns: nanos(elapsed),
-            skipped,
-            not_run,
-            all_listed: listing_complete,
-            stopped: stopped.map(Into::into),
+        let omission = |Omission { reason, exit_code }| OmissionForm { reason, exit_code };
+        let mut form = Self {
+            duration_ns: nanos(summary.elapsed),
+            skipped: summary.skipped,
+            not_run: summary.not_run,
+            all_listed: summary.listing_complete,
+            stopped: summary.stopped.map(Into::into),
             reason: cause,
-            flaky_fails,
-            timeout_fails,
+            flaky_fails: summary.flaky_fails,
+            timeout_fails: summary.timeout_fails,
             infrastructure_errors: infra_errors.into_iter().map(error).collect(),
             peers: used_peers(&peers),
-            omissions,
-        }
+            omissions: omissions.into_iter().map(omission).collect(),
+            ..Self::default()
+        };
+        form.conclude(summary.counts);
+        form
+    }
+
+    /// Fills in the conclusion, which follows from the other fields and the counts of the line.
+    pub fn conclude(&mut self, counts: Counts) {
+        let Conclusion { status, exit_code, failures, gaps } = self.concluded(counts);
+        self.conclusion = status.as_str().into();
+        self.exit_code = exit_code;
+        self.failures = failures;
+        self.gaps = gaps;
+    }
+
+    fn concluded(&self, counts: Counts) -> Conclusion {
+        Conclusion::new(&self.summary(counts), self.reason.as_deref(), &each(self.omissions.clone()))
     }
 
     /// Returns the end in brief, with the counts of its line.
     pub fn brief(&self, counts: Counts) -> RunBrief {
-        RunBrief {
-            summary: self.summary(counts),
-            exit_code: self.exit_code,
-            peers: Vec::from_iter(self.peers.clone()),
-        }
+        // A newer runner may have ended for a reason that this one does not know.
+        let conclusion = Conclusion { exit_code: self.exit_code, ..self.concluded(counts) };
+        RunBrief { summary: self.summary(counts), conclusion, peers: Vec::from_iter(self.peers.clone()) }
     }
 
     /// Returns the summary, with the counts of its line.
@@ -164,6 +166,12 @@ impl EndForm {
             flaky_fails: self.flaky_fails,
             timeout_fails: self.timeout_fails,
         }
+    }
+}
+
+impl From<OmissionForm> for Omission {
+    fn from(OmissionForm { reason, exit_code }: OmissionForm) -> Self {
+        Self { reason, exit_code }
     }
 }
 

@@ -47,6 +47,8 @@ forms! {
         transfer_ns: u64,
         /// The peer on which the outcome was unexpected, although it is expected here.
         differs_on: Option<String>,
+        /// The attempt on that peer. It does not count.
+        refuted: Option<Box<ResultForm>>,
         /// Its files that had changed since the run began.
         changed_files: Vec<String>,
         /// Its source, if a peer ran the content from before a change.
@@ -127,6 +129,7 @@ forms! {
 
 impl From<TestReport> for ResultForm {
     fn from(report: TestReport) -> Self {
+        let differs_on = report.differs_on().map(String::from);
         let TestReport {
             test,
             name,
@@ -140,7 +143,7 @@ impl From<TestReport> for ResultForm {
             place,
             attempt,
             times,
-            differs_on,
+            refuted,
             changed,
             earlier,
         } = report;
@@ -161,6 +164,7 @@ impl From<TestReport> for ResultForm {
             queued_ns: nanos(queued),
             transfer_ns: nanos(transfer),
             differs_on,
+            refuted: refuted.map(|attempt| Box::new((*attempt).into())),
             changed_files,
             changed_source,
             failed_with_changed_files: failed_with,
@@ -187,7 +191,7 @@ impl From<ResultForm> for TestReport {
             place: place_of(form.peer),
             attempt: form.attempt,
             times: Times { queued, transfer },
-            differs_on: form.differs_on,
+            refuted: form.refuted.map(|attempt| Box::new((*attempt).into())),
             changed: ChangedInputs {
                 files: form.changed_files,
                 source: form.changed_source,

@@ -7,7 +7,7 @@ use flotilla_messages::{BuildHeader, Forecast, Rounds, RunHeader};
 use super::values::{each, os_string, text_of};
 
 /// The version that this program writes. It reads all with the same major number.
-pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 3 };
+pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 4 };
 
 forms! {
     /// The version of the format.
@@ -37,6 +37,8 @@ forms! {
         unused_rules: Vec<String>,
         /// Why all tests run on its machine, if no peer can be asked.
         local_only: Option<String>,
+        /// Whether flaky tests make it fail.
+        flaky_fails: bool,
     }
 
     /// How and where a run was started.
@@ -60,6 +62,8 @@ forms! {
         configuration: String,
         /// The number of job slots on its machine.
         jobs: usize,
+        /// What chose its tests, apart from the shard: TESTS and filters, in a fixed order.
+        selection: String,
         /// The part of the tests that it runs.
         shard: Option<ShardForm>,
         /// The runner of V8 that it follows: `standard_runner` or `num_fuzzer`.
@@ -151,7 +155,7 @@ forms! {
 impl StartForm {
     /// Converts the header of a run.
     pub fn new(run: RunInfo, header: RunHeader) -> Self {
-        let RunHeader { builds, rounds, shuffle, forecast, unused_rules, local_only } = header;
+        let RunHeader { builds, rounds, shuffle, forecast, unused_rules, local_only, flaky_fails } = header;
         let rounds = rounds.map(|Rounds { count, seeds }| RoundsForm { seeds, count });
         let forecast =
             forecast.map(|Forecast { total, skipped, unrunnable, pass, fail, may_crash, either }| {
@@ -166,20 +170,30 @@ impl StartForm {
             forecast,
             unused_rules,
             local_only,
+            flaky_fails,
         }
     }
 }
 
 impl From<StartForm> for RunHeader {
     fn from(form: StartForm) -> Self {
-        let StartForm { format: _, run: _, builds, rounds, shuffle, forecast, unused_rules, local_only } =
-            form;
+        let StartForm {
+            format: _,
+            run: _,
+            builds,
+            rounds,
+            shuffle,
+            forecast,
+            unused_rules,
+            local_only,
+            flaky_fails,
+        } = form;
         let rounds = rounds.map(|RoundsForm { count, seeds }| Rounds { count, seeds });
         let forecast =
             forecast.map(|ForecastForm { total, skipped, unrunnable, pass, fail, may_crash, either }| {
                 Forecast { total, skipped, unrunnable, pass, fail, may_crash, either }
             });
-        Self { builds: each(builds), rounds, shuffle, forecast, unused_rules, local_only }
+        Self { builds: each(builds), rounds, shuffle, forecast, unused_rules, local_only, flaky_fails }
     }
 }
 

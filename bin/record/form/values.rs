@@ -38,7 +38,8 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub type Word = Cow<'static, str>;
 
 /// The fields that hold words of the format, and nothing from outside.
-pub const OWN_WORDS: [&str; 7] = ["type", "key", "outcome", "outcomes", "cause", "part", "framework"];
+pub const OWN_WORDS: [&str; 8] =
+    ["type", "conclusion", "key", "outcome", "outcomes", "cause", "part", "framework"];
 
 /// The fields by which tests and runs are matched with those of other runs. `configuration` is redacted where it is made.
 pub const IDENTITIES: [&str; 8] =
@@ -161,27 +162,30 @@ pub fn outcome_of(word: &str) -> Outcome {
 forms! {
     /// Why a run ends early.
     struct StopForm {
-        /// `interrupted`, `terminated`, `too_many_failures`, `total_timeout`, `infrastructure`, `engine_changed` or
-        /// `broken`.
+        /// `interrupted`, `terminated`, `too_many_failures`, `total_timeout`, `infrastructure`, `engine_changed`,
+        /// `could_not_start` or `broken`.
         cause: Word,
     } optional {
         /// With `too_many_failures`, their number.
         failures: u64,
+        /// With `could_not_start`, the exit code for the error.
+        exit_code: u8,
     }
 }
 
 impl From<StopReason> for StopForm {
     fn from(reason: StopReason) -> Self {
-        let (cause, failures) = match reason {
-            StopReason::Interrupted => ("interrupted", 0),
-            StopReason::Terminated => ("terminated", 0),
-            StopReason::TooManyFailures(failures) => ("too_many_failures", failures),
-            StopReason::TotalTimeout => ("total_timeout", 0),
-            StopReason::Infrastructure => ("infrastructure", 0),
-            StopReason::EngineChanged => ("engine_changed", 0),
-            StopReason::Broken => ("broken", 0),
-        };
-        Self { cause: cause.into(), failures }
+        let of = |cause: &'static str| Self { cause: cause.into(), ..Self::default() };
+        match reason {
+            StopReason::Interrupted => of("interrupted"),
+            StopReason::Terminated => of("terminated"),
+            StopReason::TooManyFailures(failures) => Self { failures, ..of("too_many_failures") },
+            StopReason::TotalTimeout => of("total_timeout"),
+            StopReason::Infrastructure => of("infrastructure"),
+            StopReason::EngineChanged => of("engine_changed"),
+            StopReason::CouldNotStart { exit_code } => Self { exit_code, ..of("could_not_start") },
+            StopReason::Broken => of("broken"),
+        }
     }
 }
 
@@ -194,6 +198,7 @@ impl From<StopForm> for StopReason {
             "total_timeout" => Self::TotalTimeout,
             "infrastructure" => Self::Infrastructure,
             "engine_changed" => Self::EngineChanged,
+            "could_not_start" if form.exit_code != 0 => Self::CouldNotStart { exit_code: form.exit_code },
             _ => Self::Broken,
         }
     }

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use flotilla_actors::Reporter;
 use flotilla_messages::{Cases, Event, EventKind, FlakyTest, RunEnd, StopReason, Summary, Warmth};
 
+use crate::printable::on_one_line;
 use crate::record::RerunForm;
 use crate::report::shared::console::Console;
 use crate::report::shared::failed_tests::{FailedTests, joined};
 use crate::report::shared::skips::Skips;
-use crate::report::shared::{counts, early_end, places};
+use crate::report::shared::{counts, places};
 
 /// Maximum number of tests that are named in each list but that of failures.
 const NAMED: usize = 10;
@@ -102,14 +103,27 @@ impl Ending {
         lines.extend(self.without_verdict(end));
         lines.extend(places::places(end));
         lines.extend(self.refuted.take());
+        lines.extend(
+            end.omissions.iter().map(|omission| format!("Left out: {}", on_one_line(&omission.reason))),
+        );
         lines.extend(notes(&end.summary));
         lines.extend(self.again(end));
         for line in &lines {
             self.console.line(line);
         }
-        let style = if end.summary.exit_code() == 0 { "32" } else { "1;31" };
-        let summary = self.console.styled(style, &counts::line(&end.summary));
-        self.console.line(&summary);
+        let conclusion = end.conclusion();
+        let mut last = counts::line(&end.summary);
+        // The counts alone would look like those of a run that passed.
+        if !conclusion.is_passed()
+            && end.summary.counts.unexpected == 0
+            && end.summary.stopped.is_none()
+            && end.summary.counts.finished() > 0
+        {
+            last = format!("{last}. {}.", conclusion.headline());
+        }
+        let style = if conclusion.is_passed() { "32" } else { "1;31" };
+        let last = self.console.styled(style, &last);
+        self.console.line(&last);
     }
 
     /// Returns how to list all failed tests, if some were not named, and how to run them again.
@@ -136,14 +150,14 @@ impl Ending {
 
     /// Returns the first tests without a verdict, below a heading with the reason.
     fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
-        let reason = early_end::reason(&end.summary).filter(|_| !end.not_run.is_empty());
+        let reason = end.summary.stopped.filter(|_| !end.not_run.is_empty());
         let Some(reason) = reason else { return Vec::new() };
         let tests =
             if end.not_run.len() == 1 { "1 test has" } else { &format!("{} tests have", end.not_run.len()) };
         let mut lines = vec![format!("{tests} no verdict ({reason}):")];
-        let others = end.not_run.iter().copied().filter(|&id| early_end::infra_error(end, id).is_none());
+        let others = end.not_run.iter().copied().filter(|&id| end.infra_error(id).is_none());
         let tests = end.infra_errors.iter().map(|error| error.test).chain(others);
-        lines.extend(tests.take(NAMED).map(|id| match early_end::infra_error(end, id) {
+        lines.extend(tests.take(NAMED).map(|id| match end.infra_error(id) {
             Some(error) => format!("  {}: {error}", self.cases.name(id)),
             None => format!("  {}", self.cases.name(id)),
         }));

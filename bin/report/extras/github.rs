@@ -11,7 +11,7 @@ use crate::report::shared::console::Console;
 use crate::report::shared::context::Context;
 use crate::report::shared::failed_tests::FailedTests;
 use crate::report::shared::source::SourcePlace;
-use crate::report::shared::{counts, early_end, failure};
+use crate::report::shared::{counts, failure};
 
 /// The number of annotations of errors that GitHub shows for each step.
 const ANNOTATIONS: usize = 10;
@@ -60,24 +60,35 @@ impl Github {
     fn annotation(&self, report: &TestReport) -> String {
         let mut properties = Vec::new();
         if let Some(SourcePlace { file, line }) = SourcePlace::of(report, &self.context.root) {
-            let path = self.context.root.join(file);
-            let below = self.workspace.as_ref().and_then(|workspace| path.strip_prefix(workspace).ok());
-            properties.push(format!("file={}", property(&below.unwrap_or(&path).display().to_string())));
+            let path = self.in_workspace(self.context.root.join(file));
+            properties.push(format!("file={}", property(&path.display().to_string())));
             properties.extend(line.map(|line| format!("line={line}")));
         }
         properties.push(format!("title={}", property(&report.name.to_string())));
         format!("::error {}::{}", properties.join(","), data(&failure::summary(report)))
     }
 
-    fn end(&mut self, end: &RunEnd) {
-        // Without it, a step would fail for no visible reason.
-        let why = early_end::reason(&end.summary).map(|reason| end.cause.clone().unwrap_or(reason));
-        let early = why.filter(|_| end.summary.exit_code() != 0);
-        let is_early = early.is_some();
-        if let Some(why) = early {
-            self.console.command(&format!("::error title=The run ended early::{}", data(&why)));
+    /// Returns a path relative to the workspace, if it lies there. The root has all links followed, which GitHub's
+    /// variable may not have.
+    fn in_workspace(&self, path: PathBuf) -> PathBuf {
+        let Some(workspace) = &self.workspace else { return path };
+        let followed = workspace.canonicalize().unwrap_or_else(|_| workspace.clone());
+        match path.strip_prefix(followed).or_else(|_| path.strip_prefix(workspace)) {
+            Ok(below) => below.to_owned(),
+            Err(_) => path,
         }
-        let most = ANNOTATIONS - usize::from(is_early);
+    }
+
+    fn end(&mut self, end: &RunEnd) {
+        // Failed tests have annotations of their own. Without this one, a step would fail for no visible reason.
+        let conclusion = end.conclusion();
+        let is_explained = conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
+        if !is_explained {
+            let level = if conclusion.exit_code == 0 { "warning" } else { "error" };
+            let (title, text) = (conclusion.headline(), data(&conclusion.reasons()));
+            self.console.command(&format!("::{level} title={title}::{text}"));
+        }
+        let most = ANNOTATIONS - usize::from(!is_explained);
         if self.failed.count() > most {
             // The last one stands for all others.
             self.annotations.truncate(most - 1);
@@ -120,12 +131,13 @@ fn property(text: &str) -> String {
     data(text).replace(':', "%3A").replace(',', "%2C")
 }
 
-/// Returns the summary: the counts, what broke the run off, and a table of failures up to a limit.
+/// Returns the summary: the counts, the conclusion, and a table of failures up to a limit.
 fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> String {
     let shard = if shards > 1 { format!(" (shard {} of {shards})", shard + 1) } else { String::new() };
     let mut text = format!("### Tests{shard}\n\n{}\n\n", code(&counts::line(&end.summary), false));
-    if let Some(cause) = &end.cause {
-        text.push_str(&format!("{}\n\n", code(cause, false)));
+    let conclusion = end.conclusion();
+    if !conclusion.is_passed() {
+        text.push_str(&format!("**{}.**\n\n", code(&conclusion.to_string(), false)));
     }
     if failed.count() == 0 {
         return text;

@@ -3,15 +3,20 @@
 //! If the run had the same list as its expectations, the list is updated: lines stay as they are unless an outcome was
 //! unexpected. Then a line changes only if all variants and modes that it covers ran and ended alike. Otherwise, a line for
 //! each variant is added, which overrides the other.
+//!
+//! A new list replaces what the file has, but loses nothing about tests that did not run to their end.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, Summary, TestReport};
-use flotilla_suites::expectations::plain::{with_new_outcomes, written};
+use flotilla_messages::{Cases, Event, EventKind, Outcome, RunEnd, TestReport};
+use flotilla_suites::expectations::plain::{name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::file::ReportFile;
+use crate::report::shared::context::Context;
 
 /// Finds tests in the tree by their full names, with the entries of the known list that match them.
 pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
@@ -19,10 +24,35 @@ pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
 /// A reporter that collects outcomes and writes the list.
 pub struct Expectations {
     file: ReportFile,
-    /// The list that the run had as its expectations, if it is written anew.
-    known: Option<Vec<u8>>,
+    old: OldList,
     find: Box<FindListed>,
+    cases: Arc<dyn Cases>,
+    /// The full names of the tests that skipped themselves.
+    skipped: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
+}
+
+/// What the file of a list has before the run.
+pub enum OldList {
+    /// The run has it as its expectations, and updates it.
+    Updated(Vec<u8>),
+    /// The run does not read it.
+    Replaced {
+        /// Its text; empty if there is no such file.
+        text: String,
+        /// Whether options chose some of the tests, so that it may be about others.
+        is_narrowed: bool,
+    },
+}
+
+impl OldList {
+    /// Reads a file that a run with this context replaces.
+    pub fn replaced(path: &Path, context: &Context) -> Self {
+        // To read a pipe would take what is meant for somebody else.
+        let bytes = if path.is_file() { std::fs::read(path).unwrap_or_default() } else { Vec::new() };
+        let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
+        Self::Replaced { text: String::from_utf8_lossy(&bytes).into_owned(), is_narrowed }
+    }
 }
 
 /// How a test ended in one variant and mode.
@@ -37,14 +67,14 @@ struct Ended {
 }
 
 impl Expectations {
-    /// Creates a reporter that writes to `file` at the run's end. `known` is what this file contains, if the run had it as
-    /// its expectations.
-    pub fn new(file: ReportFile, known: Option<Vec<u8>>, find: Box<FindListed>) -> Self {
-        Self { file, known, find, tests: BTreeMap::new() }
+    /// Creates a reporter that writes to `file` at the run's end. `cases` names the tests that are skipped.
+    pub fn new(file: ReportFile, old: OldList, find: Box<FindListed>, cases: Arc<dyn Cases>) -> Self {
+        Self { file, old, find, cases, skipped: BTreeSet::new(), tests: BTreeMap::new() }
     }
 
     fn add(&mut self, report: &TestReport) {
         if report.outcome == Outcome::Skip {
+            self.skipped.insert(report.name.path());
             return;
         }
         let strict = report.name.detail.as_deref().is_some_and(|detail| detail.starts_with("strict"));
@@ -64,23 +94,50 @@ impl Expectations {
         }
     }
 
-    fn text(&mut self, summary: &Summary) -> Vec<u8> {
-        if summary.flaky_fails {
+    /// Returns the new content of the file; `None` if it stays as it is.
+    fn text(&mut self, end: &RunEnd) -> Option<Vec<u8>> {
+        if end.summary.flaky_fails {
             for ended in self.tests.values_mut().flat_map(BTreeMap::values_mut) {
                 ended.is_unexpected |= !ended.flaky.is_empty();
                 ended.outcomes.append(&mut ended.flaky);
             }
         }
-        match &self.known {
-            Some(known) => self.updated(known),
-            None => self.new_list(summary).into_bytes(),
+        let is_complete = end.conclusion().gaps.is_empty();
+        match &self.old {
+            OldList::Updated(known) => Some(self.updated(known)),
+            // A test may have ended in some variants only, and of those that were never listed nothing is known.
+            OldList::Replaced { text, .. }
+                if !is_complete && text.lines().any(|line| name_in(line).is_some()) =>
+            {
+                None
+            }
+            OldList::Replaced { text, is_narrowed } => {
+                let mut lines = self.new_list(is_complete);
+                lines.extend(self.about_others(text, *is_narrowed));
+                Some((lines.join("\n") + "\n").into_bytes())
+            }
         }
     }
 
-    fn new_list(&self, summary: &Summary) -> String {
+    /// Returns the lines of an old list that a complete run does not replace: those of tests that it skipped and, if it
+    /// `is_narrowed`, of all others that did not run. Otherwise such tests no longer exist.
+    fn about_others(&self, old: &str, is_narrowed: bool) -> Vec<String> {
+        let found = (self.find)(&self.tests.keys().cloned().collect());
+        let ran: BTreeSet<String> = self.tests.keys().map(|key| listed_name(key, &found)).collect();
+        let skipped = self.cases.skipped_tests().map(|test| test.name.path()).chain(self.skipped.clone());
+        let skipped: BTreeSet<String> = skipped.map(|name| written(&name).into_owned()).collect();
+        let stays = |name: &str| {
+            let stem = name.trim_end_matches(".js").trim_end_matches(".mjs");
+            !ran.contains(name) && (is_narrowed || skipped.contains(name) || skipped.contains(stem))
+        };
+        old.lines().filter(|line| name_in(line).is_some_and(stays)).map(String::from).collect()
+    }
+
+    fn new_list(&self, is_complete: bool) -> Vec<String> {
         let mut lines = vec!["# Tests that did not pass, written by runner --write-expectations.".to_owned()];
-        if summary.not_run > 0 || !summary.listing_complete {
-            lines.push("# The run ended early, so this list may be incomplete.".to_owned());
+        if !is_complete {
+            lines
+                .push("# The run ended early or left suites out, so this list may be incomplete.".to_owned());
         }
         let is_listed = |parts: &BTreeMap<TestPart, Ended>| parts.values().any(Ended::is_notable);
         let listed = || self.tests.iter().filter(|(_, parts)| is_listed(parts));
@@ -95,7 +152,7 @@ impl Expectations {
             let has_other = in_tree.is_some_and(|all| all.iter().any(|part| !ran_in(part.strict)));
             lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
         }
-        lines.join("\n") + "\n"
+        lines
     }
 
     /// Returns the known list with what was unexpected.
@@ -202,12 +259,14 @@ impl Reporter for Expectations {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Finished(report) => self.add(report),
-            EventKind::RunFinished(end) => {
-                let text = self.text(&end.summary);
-                if let Err(error) = self.file.write(&text) {
-                    notice!("runner: {error}");
-                }
-            }
+            EventKind::RunFinished(end) => match self.text(end).map(|text| self.file.write(&text)) {
+                Some(Ok(())) => {}
+                Some(Err(error)) => notice!("runner: {error}"),
+                None => notice!(
+                    "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
+                     with what has run, name it with --expectations too"
+                ),
+            },
             _ => {}
         }
     }

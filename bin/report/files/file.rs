@@ -112,6 +112,16 @@ impl ReportFile {
         })
     }
 
+    /// Removes what the file has now. One that is mounted in its place, as containers do, is emptied.
+    pub(super) fn discard_old(&self) {
+        if let Target::Replaced(path) = &self.target
+            && fs::remove_file(path).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy)
+        {
+            // If this fails, so does writing the report, which says why.
+            let _ = fs::write(path, "");
+        }
+    }
+
     /// Returns true if the file's name ends in `.EXTENSION`.
     pub fn is_called(&self, extension: &str) -> bool {
         self.path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, StopReason, TestReport};
+use flotilla_messages::{Event, EventKind, Outcome, TestReport};
 use serde::Serialize;
 
 use super::file::ReportFile;
@@ -100,8 +100,11 @@ impl Reporter for Flakiness {
             EventKind::RunStarted(_) => self.begun = event.at,
             EventKind::Finished(report) => self.note(report),
             EventKind::RunFinished(end) => {
-                let by = [StopReason::Interrupted, StopReason::Terminated];
-                self.interrupted = end.summary.stopped.is_some_and(|reason| by.contains(&reason));
+                // The format's word for results that are incomplete, whatever the reason.
+                self.interrupted = !end.conclusion().gaps.is_empty();
+                for test in self.tests.values_mut() {
+                    test.is_unexpected |= test.is_flaky && end.summary.flaky_fails;
+                }
                 self.write();
             }
             _ => {}

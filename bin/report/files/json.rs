@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind, RunEnd, Skip, SkippedTest, Summary, Verdict};
+use flotilla_messages::{Cases, Conclusion, Event, EventKind, RunEnd, Skip, SkippedTest, Summary, Verdict};
 use serde::Serialize;
 
 use super::file::ReportFile;
@@ -14,7 +14,6 @@ use super::record::Record;
 use super::test_names::TestNames;
 use super::top::Top;
 use crate::report::shared::context::Context;
-use crate::report::shared::early_end;
 
 /// Number of the largest runs that are kept (V8 13.8 indicators.py: TRACK_N_HEAVY_TESTS).
 const LARGEST: usize = 20;
@@ -25,6 +24,7 @@ pub struct Json {
     context: Context,
     cases: Arc<dyn Cases>,
     results: Vec<Record>,
+    refuted: Vec<Record>,
     resident: Top<Record>,
     addresses: Top<Record>,
     slowest: Top<Record>,
@@ -48,13 +48,21 @@ struct Document<'a> {
     duration_mean: Option<f64>,
     test_total: u64,
     // V8 does not have the fields below; its readers ignore them.
+    conclusion: Conclusion,
+    /// What chose the tests, for `runner diff`.
+    selection: String,
     counts: JsonCounts,
+    /// Whether flaky tests count as failures.
+    flaky_fails: bool,
     /// Why the run ended early; `None` if it did not.
     stopped: Option<String>,
     /// The tests by verdict.
     verdicts: BTreeMap<&'static str, &'a TestNames>,
     /// The tests that were skipped, or skipped themselves.
     skipped: Vec<SkippedBy>,
+    /// The attempts on peers that failed or were skipped, although their tests did neither here.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    refuted: &'a [Record],
     /// The tests that left processes behind.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     left_behind: &'a [Leak],
@@ -168,6 +176,7 @@ impl Json {
             context,
             cases,
             results: Vec::new(),
+            refuted: Vec::new(),
             resident: Top::resident(LARGEST, Record::top),
             addresses: Top::addresses(LARGEST, Record::top),
             slowest: Top::slowest(cutoff, Record::top),
@@ -188,6 +197,7 @@ impl Json {
             let name = self.cases.name(error.test);
             UnfinishedTest { name: name.path(), variant: name.variation(), reason: &error.reason }
         });
+        let cause = end.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
         let document = Document {
             results: &self.results,
             max_rss_tests: self.resident.records(),
@@ -196,9 +206,13 @@ impl Json {
             duration_mean: (self.tests > 0).then(|| self.durations / self.tests as f64),
             test_total: self.tests,
             counts: JsonCounts::from(&end.summary),
-            stopped: early_end::explained(end),
+            flaky_fails: end.summary.flaky_fails,
+            stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
+            conclusion: end.conclusion(),
+            selection: self.context.selection_with_shard(),
             verdicts: self.verdicts.iter().map(|(verdict, names)| (verdict.as_str(), names)).collect(),
             skipped: skipped(&*self.cases, self.skips.clone()),
+            refuted: &self.refuted,
             left_behind: &self.leaks,
             changed_inputs: &self.changed,
             shortcuts: &self.shortcuts,
@@ -237,6 +251,8 @@ impl Reporter for Json {
                 if let Some(shortcut) = report.shortcut() {
                     self.shortcuts.entry(shortcut.as_str()).or_default().add(&report.name);
                 }
+                self.refuted
+                    .extend(report.refuted.iter().map(|it| Record::failure(it, &self.context, false)));
                 for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
                     top.note(report, &self.context);
                 }

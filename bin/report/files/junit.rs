@@ -10,7 +10,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, T
 use super::file::ReportFile;
 use crate::printable::printable;
 use crate::report::shared::context::Context;
-use crate::report::shared::{early_end, failure};
+use crate::report::shared::failure;
 
 /// A reporter that collects and writes the results.
 pub struct Junit {
@@ -18,13 +18,14 @@ pub struct Junit {
     context: Context,
     cases: Arc<dyn Cases>,
     suite: TestSuite,
+    flaky_fails: bool,
 }
 
 impl Junit {
     /// Creates a reporter that writes to `file` at the run's end; `name` is the name of the test suite, and `cases`
     /// names the tests that did not run.
     pub fn new(file: ReportFile, name: &str, context: Context, cases: Arc<dyn Cases>) -> Self {
-        Self { file, context, cases, suite: TestSuite::new(name) }
+        Self { file, context, cases, suite: TestSuite::new(name), flaky_fails: false }
     }
 
     fn case(&self, report: &TestReport) -> TestCase {
@@ -48,17 +49,21 @@ impl Junit {
         if let Some(shortcut) = report.shortcut() {
             case.add_property((shortcut.as_str(), "true"));
         }
+        if report.flaky() && self.flaky_fails {
+            case.add_property(("verdict", "FLAKY"));
+        }
         case.add_property(("attempt", report.attempt.to_string().as_str()));
         case.add_property(("queued", seconds(report.times.queued).as_str()));
         case.add_property(("transfer", seconds(report.times.transfer).as_str()));
-        if let Some(peer) = &report.differs_on {
-            case.add_property(("differs_on", peer.as_str()));
+        if let Some(peer) = report.differs_on() {
+            case.add_property(("differs_on", peer));
         }
         // Of a failure, the streams of the first attempt; the others are its reruns. Those of other tests are kept only if
         // that was requested.
-        let shown = if report.as_expected { Some(report) } else { report.attempts().next() };
+        let is_failure = report.counts_as_failure(self.flaky_fails);
+        let shown = if is_failure { report.attempts().next() } else { Some(report) };
         if let Some((out, err)) = shown.and_then(streams)
-            && !(report.as_expected && out.is_empty() && err.is_empty())
+            && (is_failure || !out.is_empty() || !err.is_empty())
         {
             case.set_system_out(out).set_system_err(err);
         }
@@ -66,15 +71,15 @@ impl Junit {
     }
 
     /// Follows Maven's Surefire: a test that passed in the end has `flakyFailure`s; a test that never passed has the
-    /// first `failure` and its `rerunFailure`s.
+    /// first `failure` and its `rerunFailure`s. So has a flaky test that counts as a failure.
     fn status(&self, report: &TestReport) -> TestCaseStatus {
         if let Some(reason) = report.skip_reason() {
             let mut status = TestCaseStatus::skipped();
             status.set_message(reason);
             return status;
         }
-        let mut failed = report.attempts().filter(|attempt| !attempt.as_expected);
-        if report.as_expected {
+        let mut failed = report.failed_attempts();
+        if !report.counts_as_failure(self.flaky_fails) {
             let mut status = TestCaseStatus::success();
             status.add_reruns(failed.map(|attempt| self.rerun(attempt)));
             return status;
@@ -92,7 +97,8 @@ impl Junit {
 
     fn rerun(&self, attempt: &TestReport) -> TestRerun {
         let mut rerun = TestRerun::new(kind(attempt));
-        let text = failure::expectation(attempt);
+        let place = attempt.place.peer().map(|peer| format!("on {peer}: ")).unwrap_or_default();
+        let text = place + &failure::expectation(attempt);
         rerun.set_type(attempt.verdict().as_str()).set_message(text.as_str()).set_time(attempt.duration());
         rerun.set_stack_trace(self.described(attempt, &text).unwrap_or(text));
         if let Some((out, err)) = streams(attempt) {
@@ -117,10 +123,10 @@ impl Junit {
             status.set_message(skipped.skip.to_string());
             suite.add_test_case(named(&skipped.name, status));
         }
-        if let Some(reason) = early_end::reason(&end.summary).filter(|_| end.summary.is_partial()) {
+        if let Some(reason) = end.summary.stopped {
             for test in &end.not_run {
                 let mut status = TestCaseStatus::skipped();
-                if let Some(error) = early_end::infra_error(end, *test) {
+                if let Some(error) = end.infra_error(*test) {
                     status = TestCaseStatus::non_success(NonSuccessKind::Error);
                     status.set_type("infrastructure").set_message(error);
                 } else {
@@ -128,7 +134,9 @@ impl Junit {
                 }
                 suite.add_test_case(named(&self.cases.name(*test), status));
             }
-            suite.add_test_case(incomplete(end));
+        }
+        if let Some(gaps) = end.conclusion().incomplete_because() {
+            suite.add_test_case(incomplete(gaps));
         }
         suite.set_time(end.summary.elapsed);
         let mut report = Report::new(name);
@@ -152,14 +160,11 @@ fn named(name: &TestName, status: TestCaseStatus) -> TestCase {
     case
 }
 
-/// Returns a case that fails because the run ended early. Without it, readers would take the report of a run without
+/// Returns a case that fails because the run is incomplete. Without it, readers would take the report of a run without
 /// failures for that of a green run.
-fn incomplete(end: &RunEnd) -> TestCase {
+fn incomplete(gaps: String) -> TestCase {
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-    status.set_type("incomplete").set_message(early_end::not_run(&end.summary).unwrap_or_default());
-    if let Some(cause) = &end.cause {
-        status.set_description(cause.as_str());
-    }
+    status.set_type("incomplete").set_message(gaps);
     let mut case = TestCase::new("every test has a verdict", status);
     case.set_classname("runner");
     case
@@ -191,6 +196,7 @@ fn replace_noncharacters(xml: &mut [u8]) {
 impl Reporter for Junit {
     fn event(&mut self, event: &Event) {
         match &event.kind {
+            EventKind::RunStarted(header) => self.flaky_fails = header.flaky_fails,
             EventKind::Finished(report) => {
                 let case = self.case(report);
                 self.suite.add_test_case(case);

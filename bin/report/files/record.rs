@@ -156,7 +156,7 @@ impl Record {
             peer: report.place.peer().map(str::to_owned),
             queued: report.times.queued.as_secs_f64(),
             transfer: report.times.transfer.as_secs_f64(),
-            differs_on: report.differs_on.clone(),
+            differs_on: report.differs_on().map(String::from),
             changed_inputs: report.changed.note(),
             detail,
         }

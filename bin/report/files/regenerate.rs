@@ -371,6 +371,7 @@ mod tests {
             error: None,
             skip: SkipRule::default(),
             leaks_fail: false,
+            google_test: None,
         }))
     }
 

@@ -22,9 +22,9 @@ pub struct ReportFiles {
 }
 
 impl ReportFiles {
-    /// Returns files of which none may be reached by a link in the tree at `root`.
-    pub fn guarding(root: &Path) -> Self {
-        Self { guarded: Some(root.to_owned()), ..Self::default() }
+    /// Returns the files of a run in the tree at `root`. If it `is_guarded`, none may be reached by a link in the tree.
+    pub fn for_tree(root: &Path, is_guarded: bool) -> Self {
+        Self { guarded: is_guarded.then(|| root.to_owned()), ..Self::default() }
     }
 
     /// Takes the file of a report that is written at the run's end.
@@ -34,6 +34,15 @@ impl ReportFiles {
     pub fn file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         self.take(path)?;
         ReportFile::delivered(path, Arc::clone(&self.delivery))
+    }
+
+    /// As [`Self::file`], for results. Those of an earlier run are removed now: if this run is killed, they would pass for
+    /// its own.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn results(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
+        self.file(path).inspect(ReportFile::discard_old)
     }
 
     /// Takes and opens the file of a report that is written during the run: after what it contains if `append` is
@@ -87,7 +96,7 @@ impl ReportFiles {
 
     /// Returns the paths of the reports.
     pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
-        self.taken.iter().map(|(path, _)| path.clone())
+        self.taken.iter().map(|(_, followed)| followed.clone())
     }
 
     /// Returns true if no report goes to a file: standard output then shows everything that the run produces.

@@ -116,7 +116,7 @@ mod tests {
             place: Place::Local,
             attempt: 1,
             times: Times::default(),
-            differs_on: None,
+            refuted: None,
             changed: Default::default(),
             earlier: Vec::new(),
         }

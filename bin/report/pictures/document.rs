@@ -2,7 +2,7 @@
 //! script and the styles that are embedded here.
 
 use base64ct::{Base64, Encoding};
-use flotilla_messages::Summary;
+use flotilla_messages::RunEnd;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -29,15 +29,17 @@ pub fn embedded(value: &impl Serialize) -> String {
 }
 
 /// Returns the file for the data of a run. Readers without JavaScript see the summary, if the run has one.
-pub fn document(data: &impl Serialize, summary: Option<&Summary>) -> String {
+pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
     let hash = |text: &str| Base64::encode_string(&Sha256::digest(text));
+    // The reasons are left out: they may have text from outside.
+    let summary = end.map(|end| format!("{}. {}", end.conclusion().headline(), counts::line(&end.summary)));
     format!(
         include_str!("page/report.html"),
         style = STYLE,
         style_hash = hash(STYLE),
         script = SCRIPT,
         script_hash = hash(SCRIPT),
-        summary = summary.map_or("The record of this run has no end".into(), counts::line),
+        summary = summary.as_deref().unwrap_or("The record of this run has no end"),
         data = embedded(data),
     )
 }

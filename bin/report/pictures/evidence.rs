@@ -35,8 +35,10 @@ impl AttemptEvidence {
         };
         // The first line of a difference is a title.
         let difference = attempt.difference.as_ref().and_then(|text| text.split_once('\n'));
+        let place =
+            attempt.place.peer().map(|peer| format!(" on {}", text(peer.as_bytes()))).unwrap_or_default();
         Self {
-            title: format!("Attempt {}: {}", attempt.attempt, attempt.verdict()),
+            title: format!("Attempt {}{place}: {}", attempt.attempt, attempt.verdict()),
             verdict: attempt.verdict().as_str(),
             message: text(failure::expectation(attempt).as_bytes()),
             difference: difference.map(|(_, lines)| text(lines.as_bytes())),

@@ -14,8 +14,8 @@ use super::evidence::{AttemptEvidence, PageBudget};
 use super::timeline::{Timeline, Track};
 use crate::record::RunState;
 use crate::report::shared::context::Context;
+use crate::report::shared::failure;
 use crate::report::shared::scores::{Score, Scorer, Scores};
-use crate::report::shared::{early_end, failure};
 
 /// Bytes for the evidence of failures. With the next one, it keeps 80,000 tests below 15 MB even if all fail.
 const FOR_EVIDENCE: usize = 3_000_000;
@@ -33,8 +33,6 @@ pub struct AboutRun {
     pub facts: Vec<(&'static str, String)>,
     /// How far it is. Unless it has finished, its last event is made up.
     pub state: RunState,
-    /// Whether it fails because programs are not built, or suites are not supported.
-    pub lacks_suites: bool,
     /// The differences from an earlier run.
     pub changes: Option<PageChanges>,
 }
@@ -78,7 +76,7 @@ impl HtmlReport {
         let mut rows = PageRows::new(self.tests);
         let evidence =
             self.evidence.iter().filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
-        let ((tone, text), warning) = (headline(&end.summary, &about), warning(&end, &about));
+        let ((tone, text), warning) = (headline(&end, &about), warning(&end, &about));
         let facts = builds(&self.header).chain(about.facts).filter(|(_, value)| !value.is_empty());
         let mut data = json!({
             "run": shown(&about.title),
@@ -94,16 +92,17 @@ impl HtmlReport {
         data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
         data["tests"] = json!(rows.tests);
         data["texts"] = rows.texts.into();
-        Some(document(&data, (about.state == RunState::Finished).then_some(&end.summary)))
+        Some(document(&data, (about.state == RunState::Finished).then_some(&end)))
     }
 
     fn verdict(&mut self, report: &TestReport) {
         if let Some(scorer) = &mut self.scorer {
             scorer.note(report);
         }
-        if !report.as_expected || report.flaky() {
+        if report.failed_attempts().next().is_some() {
             let of = |attempt| self.evidence_budget.buy(|| AttemptEvidence::of(attempt, &self.context));
-            let attempts: Option<Vec<_>> = report.attempts().map(of).collect();
+            let attempts: Option<Vec<_>> =
+                report.refuted.as_deref().into_iter().chain(report.attempts()).map(of).collect();
             self.evidence.extend(attempts.map(|attempts| (report.test, attempts)));
         }
         let mut message = untrusted_text(shown(&message(report)), LONGEST_MESSAGE);
@@ -160,7 +159,7 @@ fn message(report: &TestReport) -> String {
     let first = report.earlier.first().filter(|_| report.flaky()).unwrap_or(report);
     let remarks = [
         first.why.clone().or_else(|| (!first.as_expected).then(|| failure::summary(first))),
-        report.differs_on.as_ref().map(|peer| format!("differs on {peer}")),
+        report.differs_on().map(|peer| format!("differs on {peer}")),
         report.leftovers().map(|processes| format!("left behind {processes}")),
         report.changed_note(),
         report.shortcut().map(|shortcut| shortcut.as_str().to_owned()),
@@ -173,7 +172,7 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
     let mut known: HashSet<CaseId> = tests.iter().filter_map(|test| test.id).collect();
     let started = tracks.iter().flat_map(|track| &track.slots).flatten().map(|span| span.test);
     for id in started.chain(end.not_run.iter().copied()).filter(|id| known.insert(*id)) {
-        let (category, verdict, message) = match early_end::infra_error(end, id) {
+        let (category, verdict, message) = match end.infra_error(id) {
             Some(reason) => ("infra_error", "ERROR", reason),
             None => ("not_run", "", "has no verdict"),
         };
@@ -192,30 +191,26 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
 }
 
 /// Returns the verdict on a run: a tone of `base.css`, and a few words. A run that fails is always bad.
-fn headline(summary: &Summary, about: &AboutRun) -> (&'static str, String) {
+fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
     match about.state {
         RunState::Running => return ("warn", "The run was still in progress".into()),
         RunState::Cut => return ("bad", "The run was killed, or its log is truncated".into()),
         RunState::Finished => {}
     }
-    let counts = &summary.counts;
+    let conclusion = end.conclusion();
+    let counts = &end.summary.counts;
     let tests = |count: u64, what: &str| format!("{count} test{} {what}", if count == 1 { "" } else { "s" });
-    let text = if counts.failed() > 0 {
-        tests(counts.failed(), "failed")
-    } else if counts.unexpected > 0 {
-        tests(counts.unexpected, "passed unexpectedly")
-    } else if summary.stopped.is_some() || summary.is_partial() || about.lacks_suites {
-        "The run is incomplete".into()
+    if !conclusion.is_passed() {
+        let tone = if conclusion.exit_code == 0 { "warn" } else { "bad" };
+        let text = conclusion.failures.first().map_or(conclusion.headline(), String::as_str);
+        (tone, text.to_owned())
     } else if counts.flaky > 0 {
-        tests(counts.flaky, "needed a rerun")
-    } else if counts.finished() == 0 {
-        "No tests ran".into()
+        ("warn", tests(counts.flaky, "needed a rerun"))
     } else if counts.passed() == counts.finished() {
-        return ("good", tests(counts.passed(), "passed"));
+        ("good", tests(counts.passed(), "passed"))
     } else {
-        return ("good", tests(counts.finished(), "ended as expected"));
-    };
-    (if summary.exit_code() == 0 && !about.lacks_suites { "warn" } else { "bad" }, text)
+        ("good", tests(counts.finished(), "ended as expected"))
+    }
 }
 
 /// Returns why the report lacks tests, if it does.
@@ -223,10 +218,8 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
     if about.state != RunState::Finished {
         return Some("This report shows only the recorded part of the run.".into());
     }
-    let early = early_end::explained(end).map(|reason| format!("It ended early ({}).", shown(&reason)));
-    early.or(about
-        .lacks_suites
-        .then(|| "Some suites did not run: they are not built, or not supported.".into()))
+    let gaps = end.conclusion().incomplete_because()?;
+    Some(format!("This report lacks tests: {}.", shown(&gaps)))
 }
 
 fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {

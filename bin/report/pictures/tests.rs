@@ -32,7 +32,7 @@ fn the_data_of_a_page() {
     let mut report = HtmlReport::new(Context::for_tests(), timeline(), None);
     recorded::play(&mut report, StopReason::Interrupted);
     let (title, state) = ("run 1".into(), RunState::Finished);
-    let about = AboutRun { title, facts: Vec::new(), state, lacks_suites: false, changes: None };
+    let about = AboutRun { title, facts: Vec::new(), state, changes: None };
     let file = report.file(&Known, about).unwrap();
     let data = file.lines().find(|line| line.contains(r#"id="data""#)).unwrap();
     assert_snapshot!(data.replace("},", "},\n").replace("],\"", "],\n\""));

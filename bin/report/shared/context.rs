@@ -42,6 +42,8 @@ pub struct Context {
     pub failed_files: FailedFiles,
     /// The command words that run tests of this tree again, with the same engine; the tests' names are appended.
     pub again: Vec<OsString>,
+    /// What chose the tests, apart from the shard: [`RunInfo::selection`].
+    pub selection: String,
     /// The shard that the run executes, from 0, and the number of shards.
     pub shard: (u32, u32),
     /// The name of the V8 framework that the run follows (`--framework`), such as `standard_runner`.
@@ -49,6 +51,9 @@ pub struct Context {
 }
 
 impl Context {
+    /// The [selection](Self::selection) of a run without TESTS and filters.
+    pub const ALL_TESTS: &str = "all tests";
+
     /// Returns `info` with what [`Self::of_record`] needs.
     pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
         let (index, count) = self.shard;
@@ -58,6 +63,7 @@ impl Context {
             compiled_dir: self.kept.as_ref().map(text_of),
             again_argv: self.again.iter().map(text_of).collect(),
             shard: (count > 1).then_some(ShardForm { number: index + 1, count }),
+            selection: self.selection.clone(),
             framework: self.framework.into(),
             ..info
         }
@@ -76,6 +82,7 @@ impl Context {
             reported: Reported::new(is_repeated, usize::MAX),
             kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
             failed_files: FailedFiles::recorded(reader.cases()),
+            selection: info.selection.clone(),
             again: words(&info.again_argv),
             shard: info.shard.as_ref().map_or((0, 1), |shard| (shard.number.saturating_sub(1), shard.count)),
             framework: frameworks.into_iter().find(|name| *name == info.framework).unwrap_or_default(),
@@ -92,8 +99,17 @@ impl Context {
             kept: None,
             failed_files: FailedFiles::default(),
             again: vec!["runner".into()],
+            selection: String::new(),
             shard: (0, 1),
             framework: "standard_runner",
+        }
+    }
+
+    /// Returns all that chose the tests. Runs for which it is equal differ in their tests only if the tree does.
+    pub fn selection_with_shard(&self) -> String {
+        match self.shard {
+            (_, 0 | 1) => self.selection.clone(),
+            (index, count) => format!("{} (shard {} of {count})", self.selection, index + 1),
         }
     }
 

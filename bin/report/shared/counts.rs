@@ -2,7 +2,6 @@
 
 use flotilla_messages::Summary;
 
-use super::early_end;
 use crate::format::seconds;
 
 /// Formats `163 tests: 160 passed, 3 failed as expected, 9 skipped (0.47 s)`. The numbers before `skipped` add up to the
@@ -30,7 +29,7 @@ pub fn line(summary: &Summary) -> String {
     .filter(|(count, _)| *count > 0)
     .map(|(count, what)| format!("{count} {what}"))
     .collect();
-    parts.extend(early_end::not_run(summary));
+    parts.extend(summary.not_run_text());
     // Tests that skipped themselves count only if there are no others.
     let ran = match counts.finished().saturating_sub(counts.skipped) {
         0 => counts.finished(),
@@ -74,7 +73,7 @@ mod tests {
         let mut summary = Summary { not_run: 3, stopped: Some(StopReason::TotalTimeout), ..green() };
         summary.counts.infra_errors = 1;
         assert!(line(&summary).contains("1 infrastructure error, 2 not run (total timeout"));
-        assert_eq!(summary.exit_code(), 5);
+        assert_eq!(flotilla_messages::RunEnd::of(summary).conclusion().exit_code, 5);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::format::seconds;
 /// that was requested. Otherwise empty.
 pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     if report.as_expected {
-        return output_of_passed(report, context, console);
+        return [refuted(report, context, console), output_of_passed(report, context, console)].concat();
     }
     headed(&format!("=== {} ===", report.name), report, context, console)
 }
@@ -45,7 +45,19 @@ pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<
         true => output_of_passed(attempt, context, console),
         false => headed(&head, attempt, context, console),
     });
-    shown.collect()
+    refuted(report, context, console).into_iter().chain(shown).collect()
+}
+
+/// Returns the report of a failure that only a peer had. Those that its confinement explains have a notice instead.
+fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    let Some(attempt) = report.refuted.as_deref().filter(|attempt| !attempt.as_expected) else {
+        return Vec::new();
+    };
+    if attempt.output.as_ref().and_then(denial).is_some() {
+        return Vec::new();
+    }
+    let peer = report.differs_on().unwrap_or_default();
+    headed(&format!("=== {} (only on {peer}) ===", report.name), attempt, context, console)
 }
 
 /// Returns the output of a test that ended as expected, if it printed anything and that is to be shown.

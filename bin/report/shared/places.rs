@@ -38,7 +38,12 @@ pub fn places(end: &RunEnd) -> Option<String> {
             }
             (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
         };
-    let fates: Vec<_> = end.peers.iter().filter_map(|(name, peer)| Some((name, fate(peer)?))).collect();
+    // The error that ends the run has said it.
+    let is_cause = |peer: &PeerShare| {
+        end.cause.as_ref().zip(peer.out.as_ref()).is_some_and(|(cause, out)| cause.contains(out))
+    };
+    let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
+    let fates: Vec<_> = others.filter_map(|(name, peer)| Some((name, fate(peer)?))).collect();
     let mut counts = BTreeMap::<&str, usize>::new();
     fates.iter().for_each(|(_, fate)| *counts.entry(fate).or_default() += 1);
     for (name, fate) in &fates {

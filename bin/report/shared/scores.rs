@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_messages::{CaseId, Outcome, TestReport};
+use flotilla_messages::{CaseId, Conclusion, Outcome, TestReport};
 use flotilla_suites::{Edition, Hints, Labels, area};
 use serde::Serialize;
 
@@ -124,10 +124,11 @@ impl Scores {
         format!("{}\n{}", table("area", &areas), table("edition", &editions))
     }
 
-    /// Formats the scores as JSON.
-    pub fn json(&self) -> serde_json::Result<Vec<u8>> {
+    /// Formats the scores of a run as JSON.
+    pub fn json(&self, conclusion: &Conclusion) -> serde_json::Result<Vec<u8>> {
         #[derive(Serialize)]
-        struct ConformanceJson {
+        struct ConformanceJson<'a> {
+            conclusion: &'a Conclusion,
             total: Score,
             areas: BTreeMap<String, Score>,
             #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -136,7 +137,8 @@ impl Scores {
         let mut areas = self.areas(1);
         areas.extend(self.areas(2));
         let editions = self.editions().into_iter().map(|(edition, score)| (edition.to_string(), score));
-        let document = ConformanceJson { total: self.total(), areas, editions: editions.collect() };
+        let document =
+            ConformanceJson { conclusion, total: self.total(), areas, editions: editions.collect() };
         serde_json::to_vec_pretty(&document)
     }
 }
@@ -247,7 +249,9 @@ mod tests {
              | ES2015  |      1 |      1 | 100.0 % |\n\
              | newer   |      0 |      1 |   0.0 % |\n"
         );
-        let json: serde_json::Value = serde_json::from_slice(&scores.json().unwrap()).unwrap();
+        let end = flotilla_messages::RunEnd::broken(Default::default(), Default::default(), "no disk".into());
+        let json: serde_json::Value =
+            serde_json::from_slice(&scores.json(&end.conclusion()).unwrap()).unwrap();
         assert_eq!(json["areas"]["built-ins/Map"]["passed"], 1);
         assert_eq!(json["areas"]["built-ins"]["tests"], 2);
     }

@@ -8,7 +8,6 @@ use flotilla_messages::{Event, EventKind, Outcome, RunEnd, TestReport};
 
 use crate::printable::{on_one_line, printable};
 use crate::report::shared::console::Console;
-use crate::report::shared::early_end;
 
 /// The number of results that wait for the plan. If listing takes longer, the plan comes last, which TAP allows.
 const MOST_HELD: u64 = 1000;
@@ -20,6 +19,7 @@ pub struct Tap {
     held: Option<String>,
     has_plan: bool,
     done: u64,
+    flaky_fails: bool,
 }
 
 impl Tap {
@@ -41,7 +41,7 @@ impl Tap {
     }
 
     fn over(write: Box<dyn FnMut(&str)>) -> Self {
-        Self { write, held: Some(String::new()), has_plan: false, done: 0 }
+        Self { write, held: Some(String::new()), has_plan: false, done: 0, flaky_fails: false }
     }
 
     fn add(&mut self, text: &str) {
@@ -61,8 +61,12 @@ impl Tap {
 
     fn end(&mut self, end: &RunEnd) {
         self.release(None);
-        match early_end::explained(end) {
-            Some(why) => self.add(&format!("Bail out! {}\n", on_one_line(&why))),
+        match end.conclusion().incomplete_because() {
+            Some(gaps) => {
+                // Some readers, such as tap2junit, look only at test points.
+                let (number, gaps) = (self.done + 1, on_one_line(&gaps));
+                self.add(&format!("not ok {number} every test has a verdict\nBail out! {gaps}\n"));
+            }
             None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
             None => {}
         }
@@ -72,10 +76,11 @@ impl Tap {
 impl Reporter for Tap {
     fn event(&mut self, event: &Event) {
         match &event.kind {
+            EventKind::RunStarted(header) => self.flaky_fails = header.flaky_fails,
             EventKind::Listed { tests, complete: true } => self.release(Some(*tests)),
             EventKind::Finished(report) => {
                 self.done += 1;
-                self.add(&test_point(self.done, report));
+                self.add(&test_point(self.done, report, self.flaky_fails));
                 if self.done > MOST_HELD {
                     self.release(None);
                 }
@@ -88,24 +93,25 @@ impl Reporter for Tap {
 }
 
 /// Formats a verdict with its YAML block.
-fn test_point(number: u64, report: &TestReport) -> String {
+fn test_point(number: u64, report: &TestReport, flaky_fails: bool) -> String {
     let name =
         if report.name.variation() == "default" { report.name.path() } else { report.name.to_string() };
     let name = on_one_line(&name).replace('\\', r"\\").replace('#', r"\#");
     let case = report.case.as_ref();
     let is_excused = case.is_some_and(|case| case.excuses(report.outcome));
-    let is_ok = report.as_expected && !is_excused;
+    let is_failure = report.counts_as_failure(flaky_fails);
+    let is_ok = !is_failure && !is_excused;
     let directive = match report.skip_reason() {
         Some(reason) => format!(" # skip {}", on_one_line(reason)),
-        None if report.as_expected && case.is_some_and(|case| case.marked_flaky.is_some()) => {
+        None if !is_failure && case.is_some_and(|case| case.marked_flaky.is_some()) => {
             " # TODO : Fix flaky test".into()
         }
         None => String::new(),
     };
     let (status, millis) = (if is_ok { "ok" } else { "not ok" }, report.duration().as_secs_f64() * 1000.0);
-    let details = match report.earlier.first() {
+    let details = match report.failed_attempts().next() {
         _ if is_excused => details("flaky", report),
-        _ if !is_ok => details("fail", report),
+        _ if !report.as_expected => details("fail", report),
         Some(failure) => details("flaky", failure),
         None => String::new(),
     };
@@ -134,7 +140,8 @@ fn details(severity: &str, attempt: &TestReport) -> String {
     );
     // YAML does not allow these.
     let stack = stack.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
-    text.push_str("  stack: |-\n");
+    // Node writes `|-`, which prove cannot read.
+    text.push_str("  stack: |\n");
     // YAML ends lines at all of these.
     for line in stack.trim_end().replace("\r\n", "\n").split(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}']) {
         let _ = writeln!(text, "    {line}");

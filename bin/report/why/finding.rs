@@ -13,7 +13,6 @@ use super::machines::MachineParts;
 use super::past::{FLAKY, Showing, TestPast};
 use super::sheet::{Sheet, machine, time};
 use super::trail::{TimeSpent, TrailStep, Trails};
-use crate::report::shared::early_end;
 
 const SKIPPED: &str = "SKIPPED";
 const NO_VERDICT: &str = "NO VERDICT";
@@ -174,12 +173,10 @@ impl<'a> TestSearch<'a> {
         for test in end.not_run.iter().copied().chain(self.trails.under_way()).collect::<BTreeSet<_>>() {
             let name = cases.name(test);
             if self.test.is(&name) {
-                let error = end
-                    .infra_errors
-                    .iter()
-                    .find(|error| error.test == test)
-                    .map(|error| error.reason.clone());
-                let because = error.or_else(|| end.cause.clone()).or_else(|| early_end::reason(&end.summary));
+                let error = end.infra_error(test).map(String::from);
+                let because = error
+                    .or_else(|| end.cause.clone())
+                    .or_else(|| end.summary.stopped.map(|it| it.to_string()));
                 let placements = self.trails.steps(test).to_vec();
                 self.found.push(Finding { placements, ..self.finding(&name, NO_VERDICT, because) });
             }
@@ -231,12 +228,7 @@ impl<'a> TestSearch<'a> {
             report.as_expected && !report.flaky() && expectation.is_some_and(|one| one.outcomes.len() > 1);
         Finding {
             id: Some(report.id.clone()),
-            output: report
-                .attempts()
-                .filter(|attempt| !attempt.as_expected)
-                .last()
-                .map(excerpt)
-                .unwrap_or_default(),
+            output: report.failed_attempts().last().map(excerpt).unwrap_or_default(),
             unexpected: !report.as_expected,
             expected: expectation
                 .iter()
@@ -246,7 +238,7 @@ impl<'a> TestSearch<'a> {
                 .collect(),
             expected_because: expectation.and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
             attempts: report.attempts().map(|attempt| attempt.outcome.as_str()).collect(),
-            differs_on: report.differs_on.clone(),
+            differs_on: report.differs_on().map(String::from),
             changed_inputs: report.changed_note(),
             shortcut: report.shortcut(),
             ..finding

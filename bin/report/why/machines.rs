@@ -121,7 +121,7 @@ impl MachineParts {
         for attempt in report.attempts() {
             self.work(&attempt.place).busy += attempt.duration().as_secs_f64();
         }
-        if let Some(peer) = &report.differs_on {
+        if let Some(peer) = report.differs_on() {
             self.used(peer).differing.push(report.name.to_string());
         }
     }

@@ -11,6 +11,9 @@ use super::results::{Results, ResultsError};
 use crate::printable::for_stdout;
 use crate::runner::cli::is_run;
 
+/// The exit code if a comparison or a merged run lacks tests.
+pub const INCOMPLETE: u8 = 3;
+
 options! {
     /// Compares the results of two runs: files written by --json-test-results, or by any version of V8's own runner.
     #[derive(Debug, Parser)]
@@ -25,7 +28,8 @@ options! {
                       Exit codes:\n  \
                       0  no newly failing tests\n  \
                       1  a test fails that passed before, or that did not run before and is not expected to fail\n  \
-                      2  a file cannot be read, or an option is invalid"
+                      2  a file cannot be read, or an option is invalid\n  \
+                      3  no newly failing tests were seen, but a run is incomplete, or the runs selected different tests"
     )]
     pub(crate) struct Diff {
         /// Results of the earlier run.
@@ -75,5 +79,8 @@ pub fn print(old: &Results, new: &Results, json: bool) -> u8 {
             return 5;
         }
     }
-    u8::from(!difference.newly_failing.is_empty())
+    if !difference.newly_failing.is_empty() {
+        return 1;
+    }
+    if difference.is_partial { INCOMPLETE } else { 0 }
 }

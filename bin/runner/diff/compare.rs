@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Outcome, Verdict};
 use serde::Serialize;
 
@@ -43,7 +44,9 @@ pub struct Difference {
     pub not_run_any_more: Vec<NamedTest>,
     /// Tests without a verdict in the earlier run that have one now and are not in `newly_failing`.
     pub new_tests: Vec<NamedTest>,
-    /// Notes on what the files do not say, and on runs that ended early.
+    /// Whether tests could not be compared, because a run is incomplete or the runs selected different ones.
+    pub is_partial: bool,
+    /// Notes on that, and on what the files do not say.
     pub notes: Vec<String>,
 }
 
@@ -53,10 +56,37 @@ impl Difference {
         let mut difference = Self { flaky: new.flaky.iter().cloned().collect(), ..Self::default() };
         let tests: BTreeSet<&NamedTest> = old.tests().chain(new.tests()).collect();
         for test in tests {
-            difference.add(test, old.seen(test), new.seen(test));
+            let before = old.seen(test);
+            let had_failed =
+                old.flaky.contains(test) || matches!(before, Seen::Verdict(it) if it.is_failure());
+            if new.flaky_fails && new.flaky.contains(test) && !had_failed {
+                let (test, before) = (test.clone(), words(&before));
+                difference.newly_failing.push(ChangedTest { test, before, now: "flaky".into() });
+            } else {
+                difference.add(test, before, new.seen(test));
+            }
         }
         difference.notes = notes(old, new);
+        difference.is_partial = old.gaps.is_some() || new.gaps.is_some();
+        difference.note_selections(old, new);
         difference
+    }
+
+    /// Tests come and go with the tree, which is a difference like any other. If other options are the reason, the runs
+    /// are not comparable.
+    fn note_selections(&mut self, old: &Results, new: &Results) {
+        let (Some(before), Some(now)) = (&old.selection, &new.selection) else { return };
+        let only_old = old.ran().filter(|test| !new.has_run(test)).count();
+        let only_new = new.ran().filter(|test| !old.has_run(test)).count();
+        if before == now || only_old + only_new == 0 {
+            return;
+        }
+        self.is_partial = true;
+        let [before, now] = [before, now].map(|text| untrusted_text(text, SHORT));
+        self.notes.push(format!(
+            "the runs selected different tests ('{before}', then '{now}'): {only_old} ran only in the older one, and \
+             {only_new} only in the newer one"
+        ));
     }
 
     fn add(&mut self, test: &NamedTest, before: Seen, now: Seen) {
@@ -104,7 +134,7 @@ fn words(seen: &Seen) -> String {
     }
 }
 
-/// Notes on what is unknown because of a file's format, and on runs that ended early.
+/// Notes on what is unknown because of a file's format, and on incomplete runs.
 fn notes(old: &Results, new: &Results) -> Vec<String> {
     let mut notes = Vec::new();
     for (which, results) in [("older", old), ("newer", new)] {
@@ -117,8 +147,8 @@ fn notes(old: &Results, new: &Results) -> Vec<String> {
                 "the {which} file does not distinguish tests that ran as expected from tests that did not run"
             )),
         }
-        if let Some((reason, not_run)) = &results.stopped {
-            notes.push(format!("the {which} run ended early ({reason}): {not_run} tests were not run"));
+        if let Some(gaps) = &results.gaps {
+            notes.push(format!("the {which} run is incomplete: {gaps}"));
         }
     }
     notes

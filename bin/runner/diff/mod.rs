@@ -14,6 +14,6 @@ mod show;
 
 #[cfg(test)]
 pub(crate) use command::Diff;
-pub use command::{command, main, print};
+pub use command::{INCOMPLETE, command, main, print};
 pub use compare::{ChangedTest, Difference};
 pub use results::{NamedTest, Results, ResultsError, Seen, Telling};

@@ -6,12 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::quoted::typed;
-use flotilla_messages::{Cases, Event, EventKind, Outcome, TestName, Verdict};
+use flotilla_messages::{Cases, Conclusion, Event, EventKind, Outcome, TestName, Verdict};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::record::{RecordError, RunReader};
-use crate::report::{TestNames, why_stopped};
+use crate::report::{Context, TestNames};
 
 /// Why a file of results cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -94,10 +94,14 @@ pub struct Results {
     tests: BTreeMap<NamedTest, Option<Verdict>>,
     /// Tests that failed and then passed.
     pub flaky: BTreeSet<NamedTest>,
+    /// Whether those count as failures.
+    pub flaky_fails: bool,
     /// Skipped tests with the rule or option. Those skipped in every variant have none.
     skipped: BTreeMap<NamedTest, String>,
-    /// Why the run ended early, and the number of tests that have no verdict for that.
-    pub stopped: Option<(String, u64)>,
+    /// Why the run is incomplete, if it is.
+    pub gaps: Option<String>,
+    /// What chose the tests, if the file says.
+    pub selection: Option<String>,
 }
 
 /// One run's results. V8's runners before 9 write a list of them, one for each architecture and mode.
@@ -112,9 +116,10 @@ struct ResultsFile {
     verdicts: Option<BTreeMap<VerdictWord, TestNames>>,
     #[serde(default)]
     skipped: Vec<SkippedRecord>,
-    stopped: Option<String>,
     #[serde(default)]
-    counts: RunCounts,
+    flaky_fails: bool,
+    conclusion: Option<Conclusion>,
+    selection: Option<String>,
 }
 
 /// One attempt at one test.
@@ -141,12 +146,6 @@ struct AttemptRecord {
 struct SkippedRecord {
     rule: String,
     tests: TestNames,
-}
-
-#[derive(Default, Deserialize)]
-struct RunCounts {
-    #[serde(default)]
-    not_run: u64,
 }
 
 /// A verdict in the words of our own reports.
@@ -196,7 +195,8 @@ impl Results {
             variant: name.variation(),
             build: String::new(),
         };
-        let mut results = Self::default();
+        let selection = Some(Context::of_record(reader).selection_with_shard());
+        let mut results = Self { selection, flaky_fails: reader.header().flaky_fails, ..Self::default() };
         let mut note = |event: &Event| match &event.kind {
             EventKind::Finished(report) => {
                 results.flaky.extend(report.flaky().then(|| test(&report.name)));
@@ -206,7 +206,7 @@ impl Results {
                     results.tests.insert(test(&report.name), Some(report.verdict()));
                 }
             }
-            EventKind::RunFinished(end) => results.stopped = why_stopped(end).zip(Some(end.summary.not_run)),
+            EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
             _ => {}
         };
         reader.play(&mut |event| {
@@ -273,9 +273,19 @@ impl Results {
         for SkippedRecord { rule, tests } in document.skipped {
             self.skipped.extend(tests.tests().map(|(variant, name)| (test(variant, name), rule.clone())));
         }
-        if let Some(reason) = document.stopped {
-            self.stopped = Some((reason, document.counts.not_run));
-        }
+        self.gaps = document.conclusion.and_then(|conclusion| conclusion.incomplete_because());
+        self.selection = document.selection;
+        self.flaky_fails = document.flaky_fails;
+    }
+
+    /// Returns the tests that ran, as far as the file names them.
+    pub fn ran(&self) -> impl Iterator<Item = &NamedTest> {
+        self.tests.keys()
+    }
+
+    /// Whether a test is among [those that ran](Self::ran).
+    pub fn has_run(&self, test: &NamedTest) -> bool {
+        self.tests.contains_key(test)
     }
 
     /// Returns the tests that the file names.
@@ -340,12 +350,12 @@ mod tests {
             "verdicts": {"PASS": {"default": {"s": ["a", "f"]}}, "XPASS": {"default, strict": {"s": ["b"]}},
                          "XFAIL (CRASH)": {"default": {"s": ["c"]}}},
             "skipped": [{"rule": "d*", "tests": {"": {"s": ["d"]}}}],
-            "stopped": "interrupted", "counts": {"not_run": 7}}"#,
+            "conclusion": {"status": "incomplete", "exit_code": 3, "failures": [], "gaps": ["7 not run"]}}"#,
         );
         let wanted = ["s/a (default): PASS", "s/b (default, strict): XPASS", "s/c (default): XFAIL (CRASH)"];
         assert_eq!(told(&results)[..3], wanted);
         assert_eq!(results.flaky.iter().map(ToString::to_string).collect::<Vec<_>>(), ["s/f (default)"]);
-        assert_eq!((results.telling, results.stopped.as_ref().unwrap().1), (Telling::Outcomes, 7));
+        assert_eq!((results.telling, results.gaps.as_deref()), (Telling::Outcomes, Some("7 not run")));
         let named =
             |name: &str| NamedTest { name: name.into(), variant: "stress".into(), build: String::new() };
         assert_eq!(results.seen(&named("s/d")), Seen::Skipped("d*".into()), "in every variant");

@@ -26,7 +26,8 @@ impl Difference {
         section(&mut text, "no longer run", self.not_run_any_more.iter(), MAX_NAMED);
         section(&mut text, "new", self.new_tests.iter(), MAX_NAMED);
         if text.is_empty() {
-            line(&mut text, "No differences.");
+            let among = if self.is_partial { " among the tests that ran in both" } else { "" };
+            line(&mut text, &format!("No differences{among}."));
         }
         for note in &self.notes {
             line(&mut text, &format!("Note: {note}."));

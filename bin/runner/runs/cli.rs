@@ -12,6 +12,7 @@ use super::output::write_file;
 use super::pictures::{ReportArgs, TraceArgs, report, trace};
 use super::place::RecordPlace;
 use super::replay::{ReplayArgs, replay};
+use crate::printable::on_one_line;
 use crate::record::{self, RecordError, RunRef, RunState};
 use crate::report::Console;
 use crate::runner::diff::{self, Results};
@@ -26,6 +27,7 @@ Exit codes:
   0  success; replay exits as the run did
   1  diff: there are newly failing tests
   2  no such run, a log that cannot be read, or an invalid option
+  3  diff, merge: a run is incomplete; diff: the runs selected different tests
   5  something could not be written";
 
 #[derive(Debug, Parser)]
@@ -180,7 +182,14 @@ fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {
 
 fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<u8, RunsError> {
     let parts = args.runs.iter().map(|run| place.open(run)).collect::<Result<_, _>>()?;
-    let number = record::merge(&place.store()?, parts)?;
-    Console::monochrome().line(&format!("Merged into run {number}."));
-    Ok(0)
+    let store = place.store()?;
+    let number = record::merge(&store, parts)?;
+    let gaps = store.brief(number).and_then(|end| end.conclusion.incomplete_because());
+    let Some(gaps) = gaps else {
+        Console::monochrome().line(&format!("Merged into run {number}."));
+        return Ok(0);
+    };
+    Console::monochrome()
+        .line(&format!("Merged into run {number}, which is incomplete: {}.", on_one_line(&gaps)));
+    Ok(diff::INCOMPLETE)
 }

@@ -62,14 +62,7 @@ impl ListedRun {
     }
 
     fn status(&self) -> &'static str {
-        match (self.state, self.end.exit_code) {
-            (RunState::Running, _) => "running",
-            (RunState::Cut, _) => "incomplete",
-            (RunState::Finished, 0) => "passed",
-            (RunState::Finished, 1) => "failed",
-            (RunState::Finished, 2) => "empty",
-            (RunState::Finished, _) => "stopped",
-        }
+        if self.state == RunState::Running { "running" } else { self.end.conclusion.status.as_str() }
     }
 
     /// Formats two lines: when it ran and with which verdicts; where, and what.
@@ -91,7 +84,7 @@ impl ListedRun {
         };
         let words = info.argv.iter().skip(1).map(|word| os_string(word));
         let command = untrusted_text(shell_words::words(["runner".into()].into_iter().chain(words)), SHORT);
-        let status = self.status();
+        let status = self.status().replace('_', " ");
         format!("{number:>4}  {started} UTC  {status:<10}  {counts}\n      {origin}: {command}\n")
     }
 
@@ -100,7 +93,7 @@ impl ListedRun {
             "number": self.number,
             "started": self.started.to_rfc3339_opts(SecondsFormat::Secs, true),
             "status": self.status(),
-            "exit_code": (self.state == RunState::Finished).then_some(self.end.exit_code),
+            "exit_code": (self.state == RunState::Finished).then_some(self.end.conclusion.exit_code),
             "duration": self.end.summary.elapsed.as_secs_f64(),
             "counts": JsonCounts::from(&self.end.summary),
             "peers": self.end.peers,

@@ -57,13 +57,7 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
             changes(earlier, &results).inspect_err(|error| notice!("runner: warning: {error}")).ok()
         }),
     };
-    let about = AboutRun {
-        title: title(&reader),
-        facts: facts(&reader),
-        state: reader.state(),
-        lacks_suites: reader.omissions().fail,
-        changes,
-    };
+    let about = AboutRun { title: title(&reader), facts: facts(&reader), state: reader.state(), changes };
     // A log that was played has an end, if only one that says that it has none.
     write_file(&args.html, report.file(&*reader.cases(), about).unwrap_or_default().as_bytes())
 }

@@ -16,8 +16,9 @@ use flotilla_suites::Repeats;
 use super::error::RunsError;
 use super::output::{check_output, title};
 use super::place::RecordPlace;
+use crate::printable::on_one_line;
 use crate::record::{RecordError, RunReader, RunRef, RunState};
-use crate::report::{Conformance, Context, Expectations, ReportFiles, Scorer};
+use crate::report::{Conformance, Context, Expectations, OldList, ReportFiles, Scorer};
 use crate::runner::control::Control;
 use crate::runner::error::AppError;
 use crate::runner::run::LOST_REPORT;
@@ -125,12 +126,15 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
         std::thread::sleep(LOOK);
     }
     reader.check_ended()?;
+    if let Some(cause) = reader.cause() {
+        notice!("runner: {}", on_one_line(cause));
+    }
     if let Some(end) = reader.missing_end() {
         reporters.event(&end, &reader);
         notice!("runner: {} was killed, or its log is truncated", reader.name());
     }
     let all_written = actix_rt::System::new().block_on(files.finish(reporters::interrupted()));
-    Ok(if all_written { reader.brief().exit_code } else { LOST_REPORT })
+    Ok(if all_written { reader.brief().conclusion.exit_code } else { LOST_REPORT })
 }
 
 /// Reads the log in advance: a command is printed at a test's start, and the log has it at its end.
@@ -155,7 +159,7 @@ impl ReplayReporters {
     fn event(&mut self, event: &Event, reader: &RunReader) {
         self.first.iter_mut().for_each(|reporter| reporter.event(event));
         if let EventKind::RunFinished(_) = event.kind {
-            left_out::replay(reader.omissions());
+            left_out::not_understood(reader.not_understood());
         }
         self.last.iter_mut().for_each(|reporter| reporter.event(event));
     }
@@ -223,12 +227,15 @@ impl ReplayArgs {
         let mut last = Vec::from_iter(reporters::of_github(settings, control, context, files));
         let rerun = reader.info().rerun.clone().map(Into::into);
         last.push(reporters::of_ending(settings, repeats, Arc::clone(&cases), rerun));
-        last.extend(reporters::of_files(settings, control, context, &cases, files)?);
+        for reporter in reporters::of_files(settings, control, context, &cases, files) {
+            last.push(reporter?);
+        }
         if let Some(path) = &self.write_expectations {
             if !flotilla_suites::expectations::may_be_plain_list(path) {
                 return Err(AppError::NoListName(path.clone()).into());
             }
-            last.push(Box::new(Expectations::new(files.file(path)?, None, Box::new(|_| BTreeMap::new()))));
+            let (old, find) = (OldList::replaced(path, context), Box::new(|_: &_| BTreeMap::new()));
+            last.push(Box::new(Expectations::new(files.file(path)?, old, find, cases)));
         }
         last.extend(reporters::of_logs(settings, control, false, files)?);
         Ok(ReplayReporters { first, last })

@@ -4,6 +4,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::comparison::Comparison;
+use super::google_test;
 use super::line_reader::{LineEnds, LineJudge};
 use super::printed::Printed;
 use super::skip_rule::SkipRule;
@@ -13,7 +14,7 @@ use super::window::MAX_COMPILED_BYTES;
 use crate::outcome::{Exit, Output};
 
 /// The checks on an output; a test passes if all of them succeed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checks {
     /// How the process must end.
     pub exit: ExitRule,
@@ -31,9 +32,20 @@ pub struct Checks {
     /// Whether a test fails that leaves processes behind.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaks_fail: bool,
+    /// The name of the test that GoogleTest must report as passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub google_test: Option<String>,
 }
 
 impl Checks {
+    /// Adds the checks for the test of this name in a GoogleTest binary.
+    #[must_use]
+    pub fn of_google_test(mut self, name: &str) -> Self {
+        self.skip.stdout.extend(google_test::skipped(name));
+        self.google_test = Some(name.to_owned());
+        self
+    }
+
     /// The patterns for this stream.
     pub(super) fn patterns(&self, stream: Stream) -> &Patterns {
         match stream {
@@ -53,7 +65,9 @@ impl Checks {
     /// All regular expressions that are matched against this stream.
     pub(super) fn searched(&self, stream: Stream) -> Vec<String> {
         let Patterns { required, forbidden } = self.patterns(stream);
-        [&required[..], forbidden, self.skip_patterns(stream)].concat()
+        let passed =
+            self.google_test.as_deref().filter(|_| stream == Stream::Stdout).map(google_test::passed);
+        [&required[..], forbidden, self.skip_patterns(stream), passed.as_slice()].concat()
     }
 }
 
@@ -66,6 +80,12 @@ pub enum ExitRule {
     Failure,
     /// In any way.
     Any,
+}
+
+impl Default for ExitRule {
+    fn default() -> Self {
+        Self::Code(0)
+    }
 }
 
 /// One of a process's streams.
@@ -133,6 +153,11 @@ pub(super) fn failure(
 ) -> Result<Option<String>, TooLong> {
     if let Some(why) = exit_failure(output.exit, checks.exit) {
         return Ok(Some(why));
+    }
+    if let Some(name) = checks.google_test.as_ref().filter(|_| output.exit.success())
+        && !compile(&google_test::passed(name)).map_or(Ok(false), |line| stdout.matches(&line))?
+    {
+        return Ok(Some("ended with exit code 0, but GoogleTest did not report that the test passed".into()));
     }
     if let Some(processes) = output.leftovers().filter(|_| checks.leaks_fail) {
         return Ok(Some(format!("left behind: {processes}")));
@@ -274,25 +299,13 @@ mod tests {
         judge(&Judge::Checks(checks.clone()), output, Some(expected)).why
     }
 
-    fn plain() -> Checks {
-        Checks {
-            exit: ExitRule::Code(0),
-            compare: None,
-            stdout: Patterns::default(),
-            stderr: Patterns::default(),
-            error: None,
-            skip: SkipRule::default(),
-            leaks_fail: false,
-        }
-    }
-
     fn why(stdout: &str, code: i32, checks: &Checks) -> Option<String> {
         failure(&printed(stdout, Exit::Code(code)), b"", checks)
     }
 
     #[test]
     fn exit_codes_are_as_asked_for() {
-        let with = |exit| Checks { exit, ..plain() };
+        let with = |exit| Checks { exit, ..Checks::default() };
         assert_eq!(why("", 0, &with(ExitRule::Code(0))), None);
         assert_eq!(why("", 1, &with(ExitRule::Code(0))).unwrap(), "ended with exit code 1");
         assert_eq!(why("", 3, &with(ExitRule::Code(3))), None);
@@ -306,7 +319,11 @@ mod tests {
     fn texts_are_compared_exactly_or_by_line() {
         let compared = |by_line, stdout: &str, expected: &str| {
             let compare = Some(Compare { stream: Stream::Stdout, by_line });
-            failure(&printed(stdout, Exit::Code(0)), expected.as_bytes(), &Checks { compare, ..plain() })
+            failure(
+                &printed(stdout, Exit::Code(0)),
+                expected.as_bytes(),
+                &Checks { compare, ..Checks::default() },
+            )
         };
         assert_eq!(compared(false, "a\nb\n", "a\nb\n"), None);
         assert_eq!(compared(false, "a\nb", "a\nb\n").unwrap(), "stdout lacks the final newline");
@@ -332,7 +349,7 @@ mod tests {
             let why = |expected: &[u8]| {
                 let mut output = printed("", Exit::Code(0));
                 output.stdout = Captured::whole(b"a\xffb\n");
-                failure(&output, expected, &Checks { compare, ..plain() })
+                failure(&output, expected, &Checks { compare, ..Checks::default() })
             };
             assert_eq!(why(b"a\xffb\n"), None);
             assert_eq!(why(b"a\xfeb\n").unwrap(), r#"line 1 of stdout is "a\xffb", expected "a\xfeb""#);
@@ -343,7 +360,7 @@ mod tests {
     #[test]
     fn patterns_must_and_must_not_match() {
         let patterns = Patterns { required: vec!["^ok \\d+$".into()], forbidden: vec!["not ok".into()] };
-        let checks = Checks { stdout: patterns, ..plain() };
+        let checks = Checks { stdout: patterns, ..Checks::default() };
         assert_eq!(why("1..1\nok 1\n", 0, &checks), None, "lines have ends of their own");
         assert_eq!(why("ok\n", 0, &checks).unwrap(), "stdout does not match \"^ok \\\\d+$\"");
         assert_eq!(
@@ -365,14 +382,15 @@ mod tests {
     fn processes_left_behind_fail_a_test_only_if_that_is_asked_for() {
         let mut output = printed("", Exit::Code(0));
         output.left_behind = vec![LeftBehind { name: "sleep".into(), pid: 7 }];
-        assert_eq!(failure(&output, b"", &plain()), None);
-        let why = failure(&output, b"", &Checks { leaks_fail: true, ..plain() });
+        assert_eq!(failure(&output, b"", &Checks::default()), None);
+        let why = failure(&output, b"", &Checks { leaks_fail: true, ..Checks::default() });
         assert_eq!(why.unwrap(), "left behind: sleep (pid 7)");
     }
 
     #[test]
     fn the_error_is_named_on_either_stream() {
-        let checks = Checks { exit: ExitRule::Failure, error: Some("SyntaxError".into()), ..plain() };
+        let checks =
+            Checks { exit: ExitRule::Failure, error: Some("SyntaxError".into()), ..Checks::default() };
         assert_eq!(why("a.js:1: SyntaxError: x", 1, &checks), None);
         assert!(why("a.js:1: MySyntaxErrors: x", 1, &checks).is_some());
         assert!(why("SyntaxError", 0, &checks).is_some(), "it must not end well");
@@ -387,7 +405,7 @@ mod tests {
             let mut output = printed("", Exit::Code(0));
             output.stdout = Captured::whole(bytes.clone());
             let compare = Some(Compare { stream: Stream::Stdout, by_line });
-            prop_assert_eq!(failure(&output, &bytes, &Checks { compare, ..plain() }), None);
+            prop_assert_eq!(failure(&output, &bytes, &Checks { compare, ..Checks::default() }), None);
         }
 
         #[test]
@@ -395,7 +413,7 @@ mod tests {
             let mut output = printed("", Exit::Code(0));
             output.stdout = Captured::whole(one.clone());
             let compare = Some(Compare { stream: Stream::Stdout, by_line: false });
-            let failed = failure(&output, &other, &Checks { compare, ..plain() }).is_some();
+            let failed = failure(&output, &other, &Checks { compare, ..Checks::default() }).is_some();
             prop_assert_eq!(failed, one != other);
         }
     }

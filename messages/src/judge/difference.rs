@@ -246,6 +246,7 @@ mod tests {
             error: None,
             skip: SkipRule::default(),
             leaks_fail: false,
+            google_test: None,
         })
     }
 
@@ -303,6 +304,7 @@ mod tests {
             error: None,
             skip: SkipRule::default(),
             leaks_fail: false,
+            google_test: None,
         };
         assert_eq!(diff(&Judge::Checks(alone), "a", "b"), None);
         assert_eq!(difference(&text(true), &printed("a", Exit::Code(0)), None, "a.out"), None);

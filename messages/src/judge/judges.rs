@@ -112,9 +112,4 @@ impl Judge {
     pub fn needs_whole_output(&self) -> bool {
         matches!(self, Self::Node(NodeJudge { template: Some(_), .. }))
     }
-
-    /// Whether a test can report that it was skipped, whatever else is wrong with its output.
-    pub fn may_skip(&self) -> bool {
-        matches!(self, Self::Checks(checks) if !checks.skip.is_empty())
-    }
 }

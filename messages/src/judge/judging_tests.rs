@@ -84,7 +84,16 @@ fn checks() -> impl Strategy<Value = Judge> {
     });
     (exit, compare, patterns(), patterns(), error, skip).prop_map(
         |(exit, compare, stdout, stderr, error, skip)| {
-            Judge::Checks(Checks { exit, compare, stdout, stderr, error, skip, leaks_fail: false })
+            Judge::Checks(Checks {
+                exit,
+                compare,
+                stdout,
+                stderr,
+                error,
+                skip,
+                leaks_fail: false,
+                google_test: None,
+            })
         },
     )
 }
@@ -200,6 +209,7 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
         error: None,
         skip: SkipRule::default(),
         leaks_fail: false,
+        google_test: None,
     })
 }
 

@@ -8,6 +8,7 @@ mod difference;
 mod exception;
 mod exit;
 mod filecheck;
+mod google_test;
 mod grokdump;
 mod judgement;
 mod judges;

@@ -73,6 +73,7 @@ mod tests {
             error: None,
             skip: skip.clone(),
             leaks_fail: false,
+            google_test: None,
         };
         let mut output = printed(stdout, Exit::Code(code));
         output.stderr = Captured::whole(stderr);

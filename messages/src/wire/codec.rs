@@ -324,7 +324,7 @@ mod tests {
             place: Place::Peer("bob".into()),
             attempt: 2,
             times: Times::default(),
-            differs_on: None,
+            refuted: None,
             changed: Default::default(),
             earlier: Vec::new(),
         }));

@@ -201,6 +201,19 @@ impl PreparedTest for CustomPrepared {
         let mut skip = judge.skip.clone();
         // A test that must end with this exit code has done so.
         skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
+        let mut checks = Checks {
+            exit,
+            compare: judge.expected.as_ref().map(|(_, compare)| *compare),
+            stdout: judge.stdout.clone(),
+            stderr: judge.stderr.clone(),
+            error: self.exception.clone(),
+            skip,
+            leaks_fail: judge.leaks_fail,
+            google_test: None,
+        };
+        if matches!(config.kind, CustomKind::GoogleTest { .. }) {
+            checks = checks.of_google_test(&context.name.name);
+        }
         Ok(TestCase {
             recipe: None,
             prefix: context.prefix.to_vec(),
@@ -210,15 +223,7 @@ impl PreparedTest for CustomPrepared {
             unset_env: config.unset_env.clone(),
             timeout: Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
             term_grace: Some(TERM_GRACE),
-            judge: Judge::Checks(Checks {
-                exit,
-                compare: judge.expected.as_ref().map(|(_, compare)| *compare),
-                stdout: judge.stdout.clone(),
-                stderr: judge.stderr.clone(),
-                error: self.exception.clone(),
-                skip,
-                leaks_fail: judge.leaks_fail,
-            }),
+            judge: Judge::Checks(checks),
             expected_file,
             expectation: self.expectation(&context),
             slow,

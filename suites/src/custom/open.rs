@@ -21,11 +21,6 @@ use crate::kit::place::Place;
 use crate::syntax::python::Problem;
 use crate::syntax::read::{read, read_if_there};
 
-/// What GoogleTest prints if a test called `GTEST_SKIP()`, after `FILE:LINE: Skipped` and the message.
-const GTEST_SKIPPED: &str = r"(?:: Skipped\n(.*)\n(?s:.*?))?^\[  SKIPPED \] ";
-/// What GoogleTest prints if it ran no test, before and after that.
-const NO_TEST_RAN: &str = "\\b0 tests from 0 test (suites|cases)\\b";
-
 /// Reads a suite's `suite.toml`. Returns its contents with the text.
 ///
 /// # Errors
@@ -46,7 +41,7 @@ impl CustomOpening<'_> {
     ///
     /// # Errors
     /// An invalid file of the suite, a placeholder without a value, or a failure to list the tests.
-    pub fn open(&self, (mut config, text): (Config, String)) -> Result<Opened, OpenError> {
+    pub fn open(&self, (config, text): (Config, String)) -> Result<Opened, OpenError> {
         let file = self.dir.path().join(FILE);
         let refuse = |reason: String| OpenError::Suite { file: shown(self.root, &file).into(), reason };
         let below = |path: &Path| Arg::below(self.root, &normalize(path));
@@ -66,9 +61,6 @@ impl CustomOpening<'_> {
             program: None,
         };
         if let CustomKind::GoogleTest { program } = &config.kind {
-            // A name that the binary does not know would pass otherwise.
-            config.judge.stdout.forbidden.push(NO_TEST_RAN.into());
-            config.judge.skip.stdout.push(GTEST_SKIPPED.into());
             let filled = self.program(program, &places).map_err(|hole| refuse(no_value_message(hole)))?;
             places.program = match filled {
                 Program::Shell(path) => Some(path),

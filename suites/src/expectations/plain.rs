@@ -139,17 +139,20 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
     Ok(Some((inner, at + inner.len() + 2)))
 }
 
+/// Returns the name or pattern of a line, as it is [written] there; `None` if the line has none.
+pub fn name_in(line: &str) -> Option<&str> {
+    let line = line.trim_start();
+    match unquote(line) {
+        Some(read) => Some(&line[..line.len() - read.ok()?.1.len()]),
+        None => words(line).next().map(|(_, name)| name),
+    }
+}
+
 /// Replaces the outcomes in a line of a list. Everything else stays: other words such as SLOW, the comment, blanks.
 /// `None` if the line has no place for outcomes.
 pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
-    let start = line.len() - line.trim_start().len();
-    let after = match unquote(&line[start..]) {
-        Some(read) => line.len() - read.ok()?.1.len(),
-        None => {
-            let (at, name) = words(line).next().filter(|(_, name)| reported(name).is_none())?;
-            at + name.len()
-        }
-    };
+    let name = name_in(line).filter(|name| reported(name).is_none())?;
+    let after = line.len() - line.trim_start().len() + name.len();
     let after = variation(line, after).ok()?.map_or(after, |(_, end)| end);
     let (name, rest) = line.split_at(after);
     let stays = |part: &&str| !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING));

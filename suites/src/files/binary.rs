@@ -17,8 +17,6 @@ const ATTEMPTS: usize = 3;
 const MAX_OUTPUT: usize = 64 << 20;
 /// The maximum number of bytes, and of lines, of each output stream that an error shows.
 const SHOWN: (usize, usize) = (2000, 20);
-/// Variables of GoogleTest that would leave tests out.
-const SHARDING: [&str; 3] = ["GTEST_TOTAL_SHARDS", "GTEST_SHARD_INDEX", "GTEST_FILTER"];
 
 /// How a binary lists its tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +108,7 @@ impl ListedBy {
         let mut command = ListCommand {
             argv: self.argv,
             env: self.env,
-            unset_env: self.unset.into_iter().chain(SHARDING.map(String::from)).collect(),
+            unset_env: self.unset,
             timeout,
             max_output: MAX_OUTPUT,
         };

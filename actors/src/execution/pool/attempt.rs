@@ -6,8 +6,8 @@ use flotilla_messages::judge::Judging;
 use flotilla_messages::{Judgement, Memory, Outcome, Output, SetupCommand, TestCase, Warmth};
 
 use super::client_paths::{Rewriter, is_machines_fault, is_shortage};
-use super::conclusion::{Conclusion, expected, setup_failed, setup_failure};
 use super::control::{Control, Setup};
+use super::evidence::{RunEvidence, expected, setup_failed, setup_failure};
 use super::leased_test::LeasedTest;
 use super::permits::Permits;
 use super::residents::can_fork;
@@ -70,7 +70,7 @@ pub(super) fn attempt(
     let passed = warming::pass((state.worker, state.scratch_dir), control, (lease, &case, warm), stop_signal);
     match passed {
         Some((output, judgement)) if !warm.checked => {
-            let run = conclusion(&case, setup).of(output, judgement);
+            let run = evidence(&case, setup).of(output, judgement);
             LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
         _ if stop_signal.is_raised() => LeaseResult::Withdrawn,
@@ -121,9 +121,7 @@ fn run_case(
     }
     let (expected, unreadable) = match expected(&case, files, setup.writes_expected) {
         Ok(expected) => (expected, None),
-        // A test that skips itself needs no expected file.
-        Err(reason) if case.judge.may_skip() => (None, Some(reason)),
-        Err(reason) => return LeaseResult::Failed(Box::new(Failed::of(case, rewritten(reason)))),
+        Err(reason) => (None, Some(rewritten(reason))),
     };
     let compiled = case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
     let surroundings = |it| Ok((it, Surroundings::new(&case, (lease, isolated), setup, scratch_dir, files)?));
@@ -148,12 +146,10 @@ fn run_case(
     let place = (scratch_dir.slot(), control);
     let ran = run(worker, place, &case, expected.as_deref(), (launch, limits), stop_signal);
     let ran = ran.and_then(|ran| surroundings.checked(ran));
-    match (ran, unreadable) {
-        (Ok(None), _) => LeaseResult::Withdrawn,
-        (Ok(Some((_, judgement))), Some(reason)) if judgement.outcome != Outcome::Skip => {
-            LeaseResult::Failed(Box::new(Failed::of(case, rewritten(reason))))
-        }
-        (Ok(Some((output, judgement))), _) => {
+    match ran {
+        Ok(None) => LeaseResult::Withdrawn,
+        Ok(Some((output, mut judgement))) => {
+            control.oom_kills.explain(&output, &mut judgement);
             let run_trial = |trial: &TestCase| {
                 let compiled =
                     trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
@@ -168,20 +164,20 @@ fn run_case(
                 return LeaseResult::Withdrawn;
             }
             let (expected, compiled) = (expected.as_deref(), compiled.as_deref());
-            let run = Conclusion { expected, compiled, ..conclusion(&case, setup) }.of(output, judgement);
-            LeaseResult::Judged(Box::new(Judged::new(case, run)))
+            let run = RunEvidence { expected, compiled, ..evidence(&case, setup) }.of(output, judgement);
+            LeaseResult::of_run(case, run, unreadable)
         }
-        (Err(error), _) if setup.client.is_some() && is_machines_fault(&error) => {
+        Err(error) if setup.client.is_some() && is_machines_fault(&error, root) => {
             LeaseResult::Unable { reason: rewritten(error.to_string()) }
         }
-        (Err(error), _) => LeaseResult::Failed(Box::new(Failed::of(case, rewritten(error.to_string())))),
+        Err(error) => LeaseResult::Failed(Box::new(Failed::of(case, rewritten(error.to_string())))),
     }
 }
 
-/// Returns the conclusion of a test that has neither an expected file nor a made one.
-fn conclusion<'a>(case: &'a TestCase, setup: &'a Setup) -> Conclusion<'a> {
+/// Returns the evidence of a test that has neither an expected file nor a made one.
+fn evidence<'a>(case: &'a TestCase, setup: &'a Setup) -> RunEvidence<'a> {
     let (root, client) = (setup.launcher.root(), setup.client.as_ref());
-    Conclusion { case, expected: None, root, compiled: None, client, cap: setup.output_cap }
+    RunEvidence { case, expected: None, root, compiled: None, client, cap: setup.output_cap }
 }
 
 fn limits(case: &TestCase, setup: &Setup) -> Limits {

@@ -9,7 +9,7 @@ use flotilla_messages::{Captured, Output};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::execution::process::ProcessError;
+use crate::execution::process::{ProcessError, has_execute_bit};
 
 /// The client's names for directories of this machine. They replace the local ones in the output, before it is judged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,18 +120,19 @@ impl<'s> Rewriter<'s> {
     }
 }
 
-/// Whether this machine, not the test, is at fault when a test does not start.
-pub(super) fn is_machines_fault(error: &ProcessError) -> bool {
+/// Whether another machine may be able to start a test of the tree at `root` that this one cannot. That is assumed unless
+/// the cause is something that the client has sent.
+pub(super) fn is_machines_fault(error: &ProcessError, root: &Path) -> bool {
     match error {
-        ProcessError::Spawn { source, program, .. } => {
-            // The program exists; its interpreter or loader is missing.
-            is_shortage(source)
-                || source.raw_os_error() == Some(Errno::NOEXEC.raw_os_error())
-                || (source.kind() == io::ErrorKind::NotFound && program.exists())
-        }
+        ProcessError::Spawn { source, program, .. } => match Errno::from_io_error(source) {
+            Some(Errno::TOOBIG) => false,
+            Some(Errno::ACCESS) => has_execute_bit(program),
+            Some(Errno::NOENT) => program.exists() || !program.starts_with(root),
+            _ => source.kind() != io::ErrorKind::InvalidInput,
+        },
         ProcessError::Follow { source, .. } => is_shortage(source),
-        ProcessError::Prepare(_) => true,
-        ProcessError::Empty | ProcessError::NotInPath(_) => false,
+        ProcessError::Prepare(_) | ProcessError::NotInPath(_) => true,
+        ProcessError::Empty => false,
     }
 }
 
@@ -223,11 +224,14 @@ mod tests {
             source: errno.into(),
             hint: "",
         };
-        assert!(is_machines_fault(&spawn("/", Errno::NOENT)));
-        assert!(!is_machines_fault(&spawn("/no/such/program", Errno::NOENT)));
-        assert!(is_machines_fault(&spawn("/", Errno::NOEXEC)));
-        assert!(is_machines_fault(&spawn("/", Errno::NOMEM)));
-        assert!(!is_machines_fault(&spawn("/", Errno::ACCESS)));
-        assert!(!is_machines_fault(&ProcessError::Empty));
+        let is_machines = |error| is_machines_fault(&error, Path::new("/tree"));
+        assert!(is_machines(spawn("/", Errno::NOENT)));
+        assert!(!is_machines(spawn("/tree/missing", Errno::NOENT)));
+        assert!(is_machines(spawn("/opt/not/installed", Errno::NOENT)));
+        assert!(is_machines(spawn("/", Errno::NOEXEC)));
+        assert!(is_machines(spawn("/", Errno::NOMEM)));
+        assert!(!is_machines(spawn("/", Errno::ACCESS)));
+        assert!(is_machines(spawn("/bin/sh", Errno::ACCESS)), "as on a file system that is mounted noexec");
+        assert!(!is_machines(ProcessError::Empty));
     }
 }

@@ -12,6 +12,7 @@ use flotilla_messages::CaseId;
 
 use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
+use super::oom::OomKills;
 use super::permits::Permits;
 use super::residents::Residents;
 use super::setups::Setups;
@@ -66,6 +67,7 @@ pub struct Control {
     pub(super) servers: Residents,
     /// The warm engines.
     pub(super) engines: Residents,
+    pub(super) oom_kills: OomKills,
     /// One stop signal per thread.
     stop_signals: Vec<StopSignal>,
     state: Mutex<ControlState>,
@@ -100,6 +102,7 @@ impl Control {
             setups: Setups::default(),
             servers: Residents::default(),
             engines: Residents::default(),
+            oom_kills: OomKills::from_now(),
             stop_signals,
             state: Mutex::default(),
             idle: Condvar::new(),

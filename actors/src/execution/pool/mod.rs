@@ -8,12 +8,13 @@
 //! | `attempt` | one lease from its case to its ending; no actor |
 //! | `scratch_dir` | the directories of files that are put together for tests |
 //! | `origins` | names the tree's own files in the output of tests whose files were put together |
-//! | `conclusion` | what comes before and after the process, wherever that runs |
+//! | `evidence` | what comes before and after the process, wherever that runs |
 //! | `control` | the state that the pool's threads share with the code that stops them |
 //! | `debugging` | runs one test in a debugger |
 //! | `client_paths` | replaces this machine's paths in the output of a client's tests |
 //! | `tree_file` | reads the files that a case names |
 //! | `local` | the executor actor |
+//! | `oom` | names the OOM killer as the reason for a failure |
 //! | `permits` | lets HEAVY tests and groups wait for those of other runs |
 //! | `serial_lock` | lets serial tests wait for those of other runs |
 //! | `surroundings` | the variables, streams and limits that a test asks for |
@@ -25,11 +26,12 @@
 
 mod attempt;
 mod client_paths;
-mod conclusion;
 mod control;
 mod debugging;
+mod evidence;
 mod leased_test;
 mod local;
+mod oom;
 mod origins;
 mod permits;
 mod residents;
@@ -44,9 +46,9 @@ mod trials;
 mod warming;
 
 pub use client_paths::ClientPaths;
-pub use conclusion::{Conclusion, expected_output, read_tree_file, setup_failure};
 pub use control::{Control, Review, Setup};
 pub use debugging::{DebuggingError, debug};
+pub use evidence::{RunEvidence, expected_output, read_tree_file, setup_failure};
 pub use leased_test::{LeasedTest, QueuedTest};
 pub use local::LocalPool;
 pub(crate) use permits::Permit;

@@ -2,15 +2,15 @@
 
 use std::io;
 use std::num::NonZeroUsize;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use actix::{Addr, SyncArbiter};
 
 use super::control::{Control, Setup};
 use super::leased_test::QueuedTest;
-use super::runner::{EventSink, ProcessRunner, RunNext, panic_text};
+use super::runner::{EventSink, ProcessRunner, RunNext};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
+use crate::kit::starting_threads;
 
 /// One [`ProcessRunner`] on each of a number of threads. They answer leases themselves.
 pub struct PoolThreads {
@@ -41,9 +41,7 @@ impl PoolThreads {
             scratch_dir: None,
             answers: Arc::clone(&sink),
         };
-        // actix panics when a thread cannot be started.
-        let started = catch_unwind(AssertUnwindSafe(move || SyncArbiter::start(threads, runner)));
-        let runners = started.map_err(|panic| io::Error::other(panic_text(&*panic).to_owned()))?;
+        let runners = starting_threads(move || SyncArbiter::start(threads, runner))?;
         Ok(Self { executor, runners, control, answers })
     }
 

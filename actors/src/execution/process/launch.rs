@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,6 +14,7 @@ use rustix::io::Errno;
 use crate::execution::executor::LeaseId;
 use crate::execution::marker;
 use crate::execution::orphans::Orphans;
+use crate::kit::THREAD_LIMIT;
 
 /// Makes sure that processes get no descriptors but their standard streams, whatever this process has inherited from
 /// its parent. What it opens itself is never passed on. Call it when the program starts.
@@ -194,12 +196,19 @@ impl Launcher {
             Some(Errno::NOENT) if !self.root.is_dir() => " (the working directory does not exist)",
             Some(Errno::NOENT) if exists => " (the file exists, but its interpreter or loader does not)",
             Some(Errno::NOEXEC) => " (neither a program for this machine nor a script with a `#!` line)",
+            Some(Errno::ACCESS) if has_execute_bit(program) => " (its file system may be mounted noexec)",
             Some(Errno::ACCESS) if exists => " (not executable)",
+            Some(Errno::AGAIN) => THREAD_LIMIT,
             Some(Errno::TOOBIG) => " (arguments and environment are too long)",
             _ => "",
         };
         ProcessError::Spawn { program: program.to_owned(), source, hint }
     }
+}
+
+/// Whether a path leads to a file that is marked as a program, whatever its file system allows.
+pub fn has_execute_bit(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
 }
 
 #[cfg(test)]

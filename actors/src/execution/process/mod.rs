@@ -50,7 +50,7 @@ mod worker;
 pub use capture::LongReader;
 pub use clock::PausedProcess;
 pub use forks::{FORK_SERVER, ForkServer};
-pub use launch::{Launch, Launcher, ProcessError, Wiring, keep_descriptors};
+pub use launch::{Launch, Launcher, ProcessError, Wiring, has_execute_bit, keep_descriptors};
 #[cfg(target_os = "linux")]
 pub use linux::{is_ignored, keep_child_status};
 pub use live_output::{LiveOutput, OutputViewer, PrintedTo};

@@ -28,7 +28,7 @@ pub struct ResultAggregator {
 }
 
 impl ResultAggregator {
-    /// Creates the aggregator of a run of these tests that begins now. `watch` gets the summary once the reporters have
+    /// Creates the aggregator of a run of these tests that begins now. `watch` gets its end once the reporters have
     /// the last event.
     pub fn new(
         policy: VerdictPolicy,
@@ -92,7 +92,7 @@ impl Handler<AggregatorMsg> for ResultAggregator {
         for event in events.drain(..) {
             self.reporters.event(&event);
             if let EventKind::RunFinished(end) = event.kind {
-                self.watch.send(RunEvent::Done(end.summary));
+                self.watch.send(RunEvent::Done(end));
             }
         }
         self.events = events;
@@ -132,7 +132,7 @@ mod tests {
     async fn nothing_is_shown_between_ctrl_z_and_the_moment_at_which_the_run_goes_on() {
         tokio::time::pause();
         let shown = Rc::default();
-        let policy = VerdictPolicy { keep_passing_output: false, flaky_fails: false, timeout_fails: false };
+        let policy = VerdictPolicy::default();
         let watch = DeathWatch::new("aggregator", mpsc::unbounded_channel().0);
         let reporters: Vec<Box<dyn Reporter>> = vec![Box::new(Display(Rc::clone(&shown)))];
         let aggregator =

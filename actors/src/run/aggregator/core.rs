@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use flotilla_messages::{
-    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, RunEnd, RunStatus, StopReason, Summary,
-    TestReport,
+    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Omission, RunEnd, RunStatus, StopReason,
+    Summary, TestReport,
 };
 
 use super::message::{AggregatorMsg, Attempt};
@@ -12,7 +12,7 @@ use super::progress::{Moment, Progress};
 use crate::execution::executor::LeaseResult;
 
 /// What a run does with verdicts.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct VerdictPolicy {
     /// Whether to keep the output texts of tests that ended as expected.
     pub keep_passing_output: bool,
@@ -20,6 +20,8 @@ pub struct VerdictPolicy {
     pub flaky_fails: bool,
     /// Whether the run fails if the total timeout cuts tests off.
     pub timeout_fails: bool,
+    /// What the run leaves out of the selected tests.
+    pub omissions: Vec<Omission>,
 }
 
 /// The state machine of the aggregator.
@@ -28,6 +30,7 @@ pub struct Core {
     last_verdict: Instant,
     progress: Progress,
     stopped: Option<StopReason>,
+    cause: Option<String>,
     skipped: u64,
     infra_errors: Vec<InfraError>,
     done: bool,
@@ -42,6 +45,7 @@ impl Core {
             last_verdict: begun,
             progress,
             stopped: None,
+            cause: None,
             skipped: 0,
             infra_errors: Vec::new(),
             done: false,
@@ -71,11 +75,11 @@ impl Core {
                     events.push(self.progress.event(now, EventKind::Rerun(Box::new(report))));
                 }
             }
-            AggregatorMsg::Verdict { test, attempt, earlier, differs_on } => {
+            AggregatorMsg::Verdict { test, attempt, earlier, refuted } => {
                 if let Some(mut report) = report(test, attempt) {
                     report.earlier =
                         earlier.into_iter().filter_map(|attempt| self::report(test, attempt)).collect();
-                    report.differs_on = differs_on;
+                    report.refuted = refuted.and_then(|attempt| self::report(test, *attempt)).map(Box::new);
                     self.verdict(now, report, events);
                 }
             }
@@ -83,6 +87,7 @@ impl Core {
                 let running = self.progress.outputs(outputs);
                 events.push(self.progress.event(now, EventKind::Asked(Asked::Running(running))));
             }
+            AggregatorMsg::Broken(cause) => self.cause = self.cause.take().or(Some(cause)),
             AggregatorMsg::GivenUp(error) => {
                 self.progress.left(error.test, None);
                 self.stopped.get_or_insert(StopReason::Infrastructure);
@@ -106,7 +111,13 @@ impl Core {
                     timeout_fails: self.policy.timeout_fails,
                 };
                 let infra_errors = std::mem::take(&mut self.infra_errors);
-                let end = RunEnd { infra_errors, ..self.progress.end(summary, not_run) };
+                let omissions = std::mem::take(&mut self.policy.omissions);
+                let end = RunEnd {
+                    infra_errors,
+                    omissions,
+                    cause: self.cause.take(),
+                    ..self.progress.end(summary, not_run)
+                };
                 events.push(self.progress.event(now, EventKind::RunFinished(Box::new(end))));
             }
         }
@@ -138,9 +149,11 @@ impl Core {
             output.stdout = Captured::default();
             output.stderr = Captured::default();
         }
-        if let Some(peer) = &report.differs_on {
-            let text =
-                format!("{} failed or was skipped on {peer}, but not when it was rerun here", report.name);
+        if let Some(there) = &report.refuted {
+            let peer = there.place.peer().unwrap_or_default();
+            let what =
+                there.skip_reason().map_or("failed".into(), |reason| format!("was skipped ({reason})"));
+            let text = format!("{} {what} on {peer}, but not when it was rerun here", report.name);
             events.push(self.progress.event(now, EventKind::Notice(text)));
         }
         events.push(self.progress.event(now, EventKind::Finished(Box::new(report))));
@@ -149,7 +162,7 @@ impl Core {
 
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.
 fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attempt) -> Option<TestReport> {
-    let (differs_on, earlier) = (None, Vec::new());
+    let (refuted, earlier) = (None, Vec::new());
     let as_expected = ending.as_expected()?;
     match ending {
         LeaseResult::Judged(judged) => Some(TestReport {
@@ -166,7 +179,7 @@ fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attem
             place,
             attempt,
             times,
-            differs_on,
+            refuted,
             earlier,
         }),
         LeaseResult::Failed(failed) => Some(TestReport {
@@ -183,7 +196,7 @@ fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attem
             place,
             attempt,
             times,
-            differs_on,
+            refuted,
             earlier,
         }),
         LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => None,
@@ -226,7 +239,7 @@ mod tests {
 
     fn verdict(core: &mut Core, test: u64, ending: LeaseResult) -> Vec<Event> {
         let (test, earlier) = (CaseId(test), Vec::new());
-        handled(core, AggregatorMsg::Verdict { test, attempt: attempt(1, ending), earlier, differs_on: None })
+        handled(core, AggregatorMsg::Verdict { test, attempt: attempt(1, ending), earlier, refuted: None })
     }
 
     fn attempt(number: u32, ending: LeaseResult) -> Attempt {
@@ -357,13 +370,14 @@ mod tests {
     fn a_peer_that_differs_is_named_before_the_result() {
         let mut core = Core::new(VerdictPolicy::default(), Instant::now());
         let attempt = attempt(2, judged(Outcome::Pass, Outcome::Pass));
-        let (test, differs_on) = (CaseId(1), Some("bob".into()));
+        let (test, refuted) =
+            (CaseId(1), Some(Box::new(Attempt { place: Place::Peer("bob".into()), ..attempt.clone() })));
         let effects =
-            handled(&mut core, AggregatorMsg::Verdict { test, attempt, earlier: Vec::new(), differs_on });
-        let notice = "fake/1 (default) failed or was skipped on bob, but not when it was rerun here";
+            handled(&mut core, AggregatorMsg::Verdict { test, attempt, earlier: Vec::new(), refuted });
+        let notice = "fake/1 (default) failed on bob, but not when it was rerun here";
         assert_eq!(effects.first().map(|event| &event.kind), Some(&EventKind::Notice(notice.into())));
         assert!(matches!(effects.last().map(|event| &event.kind), Some(EventKind::Finished(report))
-            if report.as_expected && report.differs_on.as_deref() == Some("bob")));
+            if report.as_expected && report.differs_on() == Some("bob")));
     }
 
     #[test]
@@ -379,7 +393,7 @@ mod tests {
             );
             let (good, earlier) = (attempt(3, judged(Outcome::Pass, Outcome::Pass)), vec![fail(1), fail(2)]);
             let effects =
-                handled(&mut core, AggregatorMsg::Verdict { test, attempt: good, earlier, differs_on: None });
+                handled(&mut core, AggregatorMsg::Verdict { test, attempt: good, earlier, refuted: None });
             let attempts: Vec<_> = report(&effects).attempts().map(|one| one.attempt).collect();
             assert!(report(&effects).flaky() && attempts == [1, 2, 3]);
             assert!(report(&effects).attempts().all(|one| one.output.as_ref().unwrap().stdout.total == 4));
@@ -388,7 +402,7 @@ mod tests {
             );
             let summary = summary(&mut core);
             assert_eq!(summary.counts, Counts { expected: 1, flaky: 1, ..Counts::default() });
-            assert_eq!(summary.exit_code(), code);
+            assert_eq!(RunEnd::of(summary).conclusion().exit_code, code);
         }
     }
 
@@ -442,6 +456,6 @@ mod tests {
         assert_eq!(summary.counts, Counts { unexpected: 3, crashed: 1, timed_out: 1, ..Counts::default() });
         assert_eq!(summary.counts.failed(), 3);
         assert_eq!(summary.stopped, Some(StopReason::TooManyFailures(2)));
-        assert_eq!(summary.exit_code(), 1);
+        assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);
     }
 }

@@ -71,9 +71,11 @@ pub enum AggregatorMsg {
         attempt: Attempt,
         /// The unexpected attempts before it, if the test ran again.
         earlier: Vec<Attempt>,
-        /// The peer on which the test ended unexpectedly, if it ended as expected here.
-        differs_on: Option<String>,
+        /// A peer's attempt that failed or was skipped, if the test did neither here.
+        refuted: Option<Box<Attempt>>,
     },
+    /// The run breaks off, for this reason.
+    Broken(String),
     /// No executor can finish a test. It gets no verdict.
     GivenUp(InfraError),
     /// The executor that ran a test is lost. Comes before the notice about that.

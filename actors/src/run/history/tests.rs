@@ -107,7 +107,7 @@ fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
         place: flotilla_messages::Place::Local,
         attempt: 1,
         times: Default::default(),
-        differs_on: None,
+        refuted: None,
         changed: Default::default(),
         earlier: Vec::new(),
     })))

@@ -25,6 +25,7 @@ use crate::content::inputs::{StatCache, Tree, scan_in_batches};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use crate::kit::reactor_now;
 use crate::kit::shell::run_later;
+use crate::kit::starting_threads;
 use crate::net::link;
 use crate::run::aggregator::{AggregatorMsg, ResultAggregator};
 use crate::run::changes::{InputWatch, SentChanges};
@@ -228,11 +229,15 @@ impl Peers {
             }
             let mut cache = StatCache::load(cache);
             let offer = |batch| own.do_send(FilesRead(batch));
-            let scanned = scan_in_batches(&selection, &mut cache, &offer).map(|mut tree| {
+            let scanned = match starting_threads(|| scan_in_batches(&selection, &mut cache, &offer)) {
+                Ok(scanned) => scanned.map_err(|error| error.to_string()),
+                Err(error) => Err(format!("cannot start a thread for the inputs: {error}")),
+            };
+            let scanned = scanned.map(|mut tree| {
                 let changed = watch.scanned(std::mem::take(&mut tree.scanned));
                 ScannedInputs { tree, changed }
             });
-            own.do_send(Scanned(scanned.map_err(|error| error.to_string())));
+            own.do_send(Scanned(scanned));
             watch.index_inputs();
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");

@@ -11,6 +11,7 @@ use super::core::Made;
 use super::wire_case::size;
 use crate::execution::executor::{Failed, Lease, LeaseId};
 use crate::execution::pool::panic_text;
+use crate::kit::starting_threads;
 use crate::run::changes::{InputWatch, SentChanges};
 
 /// Maximum number of cases sent together, so that the first ones do not wait for the last.
@@ -45,9 +46,7 @@ impl CaseMaker {
     /// The system cannot start a thread.
     pub fn start(cases: Arc<dyn Cases>, watch: Option<Arc<InputWatch>>) -> io::Result<Addr<Self>> {
         let maker = move || Self { cases: Arc::clone(&cases), watch: watch.clone() };
-        // actix panics when a thread cannot be started.
-        catch_unwind(AssertUnwindSafe(move || SyncArbiter::start(1, maker)))
-            .map_err(|panic| io::Error::other(panic_text(&*panic).to_owned()))
+        starting_threads(move || SyncArbiter::start(1, maker))
     }
 
     fn make(&self, lease: Lease) -> Made {

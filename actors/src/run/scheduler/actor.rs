@@ -187,10 +187,14 @@ impl Scheduler {
                     reader.read(test);
                 }
             }
-            Effect::Stuck { reason } => {
-                self.watch.send(RunEvent::Broken(format!("no executor is left: {reason}")));
-            }
+            Effect::Stuck { reason } => self.break_off(format!("no executor is left: {reason}")),
         }
+    }
+
+    /// Tells the reports and the run's owner why the run cannot go on.
+    fn break_off(&mut self, cause: String) {
+        self.aggregator.do_send(AggregatorMsg::Broken(cause.clone()));
+        self.watch.send(RunEvent::Broken(cause));
     }
 
     /// Logs the progress of the run, and ends the case reader with the run.
@@ -295,7 +299,7 @@ impl Handler<Listing> for Scheduler {
             Listing::Found(entries) => self.handle(Input::Found(entries)),
             Listing::Ended => self.handle(Input::AllFound),
             Listing::Failed(reason) => {
-                self.watch.send(RunEvent::Broken(format!("listing tests failed: {reason}")));
+                self.break_off(format!("listing tests failed: {reason}"));
                 self.handle(Input::Stop { reason: Some(StopReason::Broken), kill: true });
             }
         }

@@ -137,7 +137,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
         scheduler.do_send(Join { executor: HERE, place, credit, max_heavy: 1, orders });
         loop {
             match incoming.recv().await {
-                Some(RunEvent::Done(summary)) => return summary,
+                Some(RunEvent::Done(end)) => return end.summary,
                 other => assert!(other.is_some(), "the run has no end"),
             }
         }
@@ -172,7 +172,7 @@ fn a_peer_that_falls_silent_holds_up_nothing() {
 fn a_peer_on_which_everything_fails_is_found_out() {
     let notice = "bob gets no more tests: 3 tests that failed or were skipped there did neither here";
     let events = check(Manner::Failing, Some(notice));
-    let differ = reports(&events).iter().filter(|report| report.differs_on.as_deref() == Some("bob")).count();
+    let differ = reports(&events).iter().filter(|report| report.differs_on() == Some("bob")).count();
     // The first two, and all that it had when the third one came.
     assert!((3..=10).contains(&differ), "{differ} differ");
 }
@@ -228,7 +228,7 @@ fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
         scheduler.do_send(Join { executor: HERE, place: Place::Local, credit: 2, max_heavy: 1, orders });
         loop {
             match incoming.recv().await {
-                Some(RunEvent::Done(summary)) => return summary,
+                Some(RunEvent::Done(end)) => return end.summary,
                 other => assert!(other.is_some(), "the run has no end"),
             }
         }

@@ -409,11 +409,11 @@ impl Core {
         index: Index,
         attempt: Attempt,
         earlier: Vec<Attempt>,
-        differs_on: Option<String>,
+        refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
         if self.take_verdict(index) {
-            self.give_verdict(self.table.id(index), attempt, earlier, differs_on, effects);
+            self.give_verdict(self.table.id(index), attempt, earlier, refuted, effects);
         }
     }
 
@@ -434,11 +434,11 @@ impl Core {
         test: CaseId,
         attempt: Attempt,
         earlier: Vec<Attempt>,
-        differs_on: Option<String>,
+        refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
         self.failures.verdict(attempt.as_expected(), !earlier.is_empty());
-        effects.push(Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, differs_on }));
+        effects.push(Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, refuted }));
     }
 
     /// Stops the run if enough tests have failed. If nothing is left to do, the run just ends.

@@ -1,10 +1,11 @@
 //! Chooses how the output of V8's tests is judged.
 
-use flotilla_messages::{Arg, Judge, TemplateRules};
+use flotilla_messages::{Arg, Checks, Judge, TemplateRules};
 
 use super::case::V8Test;
+use crate::files::binary::Format;
 use crate::files::walk::FileKey;
-use crate::v8::dialect::{Dialect, FileCheckExit, Judging};
+use crate::v8::dialect::{Dialect, FileCheckExit, Judging, Listing};
 
 impl V8Test {
     /// Returns the judge of an instance, and the file that the judge compares the output with.
@@ -14,6 +15,10 @@ impl V8Test {
         let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
         match suite.rules.judging {
+            // V8's runner looks only at the exit code, and so passes tests that did not run to their end.
+            Judging::ExitCode if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) => {
+                (Judge::Checks(Checks::default().of_google_test(name)), None)
+            }
             Judging::ExitCode => (Judge::ExitCode, None),
             // The exit code -1 means that the fuzzer rejects its input.
             Judging::Fuzzer => (Judge::ExitCodes(vec![255]), None),

@@ -40,8 +40,8 @@ impl Core {
             }
             let both_skipped = attempt.is_skipped() && held.attempt.is_skipped();
             let differs = attempt.as_expected() && !both_skipped;
-            let differs_on = differs.then(|| held.peer.clone());
-            self.count_attempt(index, attempt, differs_on, effects);
+            let refuted = differs.then(|| Box::new(held.attempt));
+            self.count_attempt(index, attempt, refuted, effects);
             match held.denial {
                 Some(error) if differs => self.excuse(&held.peer, error, effects),
                 _ => self.confirmation_ended(held.peer, differs, effects),

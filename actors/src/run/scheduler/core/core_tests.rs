@@ -220,9 +220,14 @@ fn unable(executor: ExecutorId, lease: u64) -> Input {
 fn verdicts(effects: &[Effect]) -> Vec<(u64, bool, Place, Option<&str>)> {
     let mut verdicts = Vec::new();
     for effect in effects {
-        if let Effect::Tell(AggregatorMsg::Verdict { test, attempt, differs_on, .. }) = effect {
+        if let Effect::Tell(AggregatorMsg::Verdict { test, attempt, refuted, .. }) = effect {
             let good = attempt.ending.as_expected() == Some(true);
-            verdicts.push((test.0, good, attempt.place.clone(), differs_on.as_deref()));
+            verdicts.push((
+                test.0,
+                good,
+                attempt.place.clone(),
+                refuted.as_ref().and_then(|attempt| attempt.place.peer()),
+            ));
         }
     }
     verdicts

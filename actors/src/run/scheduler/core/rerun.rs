@@ -29,7 +29,7 @@ impl Core {
         &mut self,
         index: Index,
         mut attempt: Attempt,
-        differs_on: Option<String>,
+        refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
         if (attempt.is_skipped() && self.reruns.has(index)) || self.ran_something_else(index, &attempt) {
@@ -61,7 +61,7 @@ impl Core {
             return;
         }
         let earlier = self.reruns.take(index).map(|failing| failing.attempts).unwrap_or_default();
-        self.verdict(index, attempt, earlier, differs_on, effects);
+        self.verdict(index, attempt, earlier, refuted, effects);
     }
 
     /// Decides whether this test, which was unexpected, gets another attempt. `own`: its own number of reruns. Ends all

@@ -17,7 +17,7 @@ use super::tree_file::TreeFiles;
 const SETUP_LINES: usize = 20;
 
 /// What turns a judged output into the result that reports show.
-pub struct Conclusion<'a> {
+pub struct RunEvidence<'a> {
     /// The test.
     pub case: &'a TestCase,
     /// The content of its expected file.
@@ -32,7 +32,7 @@ pub struct Conclusion<'a> {
     pub cap: usize,
 }
 
-impl Conclusion<'_> {
+impl RunEvidence<'_> {
     /// Names the origins of made files in the output, adds the difference from the expected output, and cuts it.
     pub fn of(&self, mut output: Output, judgement: Judgement) -> JudgedRun {
         let Self { case, expected, root, compiled, client, cap } = *self;
@@ -63,7 +63,7 @@ pub fn read_tree_file(path: &Path) -> io::Result<Vec<u8>> {
 /// Reads the expected file of a test from this machine's own tree, if it has one.
 ///
 /// # Errors
-/// Why it cannot be read, which is the test's verdict.
+/// Why it cannot be read: see [`LeaseResult::of_run`](crate::execution::executor::LeaseResult::of_run).
 pub fn expected_output(case: &TestCase, root: &Path) -> Result<Option<Vec<u8>>, String> {
     expected(case, TreeFiles { root, of_client: false }, false)
 }
@@ -111,8 +111,7 @@ fn difference(
     judge::difference(&case.judge, output, expected, &file)
 }
 
-/// Reads the expected file before the test starts: a test that cannot be judged need not run, unless it may skip itself.
-/// With `may_lack_it`, a missing file counts as an empty one.
+/// Reads the expected file. With `may_lack_it`, a missing file counts as an empty one.
 pub(super) fn expected(
     case: &TestCase,
     files: TreeFiles<'_>,
