@@ -42,6 +42,11 @@ pub fn date(seconds: u64) -> String {
     time.map_or_else(|| seconds.to_string(), |time| time.format("%Y-%m-%d %H:%M UTC").to_string())
 }
 
+/// Ends a text with a full stop, unless it has one or is a question.
+pub fn sentence(text: &str) -> String {
+    if text.ends_with(['.', '?']) { text.to_owned() } else { format!("{text}.") }
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::SystemTime;

@@ -258,10 +258,12 @@ fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
     let shards = parts.iter().filter_map(|part| part.info().shard.as_ref());
     let shards: BTreeSet<(u32, u32)> = shards.map(|shard| (shard.count, shard.number)).collect();
     let mut all = shards.iter().flat_map(|&(count, _)| (1..=count).map(move |number| (count, number)));
-    match all.find(|shard| !shards.contains(shard)) {
-        Some((count, number)) => Err(RecordError::Merge(format!("shard {number} of {count} is missing"))),
-        None => Ok(()),
-    }
+    let Some((count, number)) = all.find(|shard| !shards.contains(shard)) else { return Ok(()) };
+    // Such a log does not know its shard.
+    let unstarted = parts.iter().find(|part| part.header().builds.is_empty());
+    let hint =
+        unstarted.map(|part| format!("; {} ended before its first test", part.name())).unwrap_or_default();
+    Err(RecordError::Merge(format!("shard {number} of {count} is missing{hint}")))
 }
 
 /// Fails unless there are several parts, which tested the same thing: the result is labelled like the first one.

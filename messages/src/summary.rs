@@ -206,6 +206,7 @@ impl Summary {
         };
         let counted = format!("{errors} infrastructure error{}", if errors == 1 { "" } else { "s" });
         Some(match reason {
+            StopReason::CouldNotStart { .. } => reason.to_string(),
             StopReason::Infrastructure => counted,
             _ if errors > 0 => format!("{counted}, {others}"),
             _ => others,

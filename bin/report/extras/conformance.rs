@@ -4,6 +4,7 @@
 use flotilla_actors::Reporter;
 use flotilla_messages::{Conclusion, Event, EventKind};
 
+use crate::format::sentence;
 use crate::printable::on_one_line;
 use crate::report::files::file::ReportFile;
 use crate::report::shared::console::Console;
@@ -34,7 +35,8 @@ impl Conformance {
         } else if tables_suffice {
             scores.tables(2).into_bytes()
         } else {
-            format!("{}.\n\n{}", on_one_line(&conclusion.to_string()), scores.tables(2)).into_bytes()
+            format!("{}\n\n{}", sentence(&on_one_line(&conclusion.to_string())), scores.tables(2))
+                .into_bytes()
         };
         if let Err(error) = file.write(&bytes) {
             self.console.line(&error.to_string());

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use flotilla_actors::Reporter;
 use flotilla_messages::{Event, EventKind, RunEnd, TestReport};
 
+use crate::format::sentence;
 use crate::printable::printable;
 use crate::report::files::report_files::{AddedReport, ReportFiles};
 use crate::report::shared::console::Console;
@@ -15,6 +16,8 @@ use crate::report::shared::{counts, failure};
 
 /// The number of annotations of errors that GitHub shows for each step.
 const ANNOTATIONS: usize = 10;
+/// The number of flaky tests that the summary names.
+const NAMED_FLAKY: usize = 20;
 /// The maximum size of the summary in bytes. GitHub takes 1 MiB from each step.
 const MOST_SUMMARY: usize = 100_000;
 
@@ -137,7 +140,12 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     let mut text = format!("### Tests{shard}\n\n{}\n\n", code(&counts::line(&end.summary), false));
     let conclusion = end.conclusion();
     if !conclusion.is_passed() {
-        text.push_str(&format!("**{}.**\n\n", code(&conclusion.to_string(), false)));
+        text.push_str(&format!("**{}**\n\n", code(&sentence(&conclusion.to_string()), false)));
+    }
+    if !end.flaky.is_empty() {
+        let names = end.flaky.iter().take(NAMED_FLAKY).map(|test| code(&test.name.to_string(), true));
+        let more = if end.flaky.len() > NAMED_FLAKY { ", ..." } else { "" };
+        text.push_str(&format!("Flaky: {}{more}\n\n", Vec::from_iter(names).join(", ")));
     }
     if failed.count() == 0 {
         return text;

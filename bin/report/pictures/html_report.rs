@@ -12,6 +12,7 @@ use super::data::{PageChanges, PageRows, PageTest, micros, shown};
 use super::document::document;
 use super::evidence::{AttemptEvidence, PageBudget};
 use super::timeline::{Timeline, Track};
+use crate::format::sentence;
 use crate::record::RunState;
 use crate::report::shared::context::Context;
 use crate::report::shared::failure;
@@ -219,7 +220,7 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let gaps = end.conclusion().incomplete_because()?;
-    Some(format!("This report lacks tests: {}.", shown(&gaps)))
+    Some(sentence(&format!("This report lacks tests: {}", shown(&gaps))))
 }
 
 fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {

@@ -68,7 +68,9 @@ impl Difference {
         }
         difference.notes = notes(old, new);
         difference.is_partial = old.gaps.is_some() || new.gaps.is_some();
-        difference.note_selections(old, new);
+        if !difference.is_partial {
+            difference.note_selections(old, new);
+        }
         difference
     }
 

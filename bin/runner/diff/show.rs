@@ -3,6 +3,8 @@
 use std::fmt::Display;
 
 use super::compare::{ChangedTest, Difference};
+use crate::format::sentence;
+use crate::printable::on_one_line;
 
 /// How many tests a list names that needs no action.
 const MAX_NAMED: usize = 20;
@@ -30,7 +32,7 @@ impl Difference {
             line(&mut text, &format!("No differences{among}."));
         }
         for note in &self.notes {
-            line(&mut text, &format!("Note: {note}."));
+            line(&mut text, &sentence(&format!("Note: {}", on_one_line(note))));
         }
         text
     }
