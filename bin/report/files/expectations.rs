@@ -11,7 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind, Outcome, RunEnd, TestReport};
+use flotilla_messages::{Cases, Event, EventKind, Outcome, RunEnd, TestName, TestReport};
+use flotilla_suites::expectations::list_lines::ListLines;
 use flotilla_suites::expectations::plain::{name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
@@ -74,13 +75,12 @@ impl Expectations {
 
     fn add(&mut self, report: &TestReport) {
         if report.outcome == Outcome::Skip {
-            self.skipped.insert(report.name.path());
+            self.skipped.insert(key_of(&report.name));
             return;
         }
         let strict = report.name.detail.as_deref().is_some_and(|detail| detail.starts_with("strict"));
         let part = TestPart { variant: report.name.variant.clone(), strict };
-        let key = listed_key(&report.name.path(), report.name.detail.as_deref());
-        let ended = self.tests.entry(key).or_default().entry(part).or_default();
+        let ended = self.tests.entry(key_of(&report.name)).or_default().entry(part).or_default();
         ended.is_unexpected |= !report.as_expected;
         let all = report.attempts().map(|attempt| attempt.outcome);
         if report.output.is_none() {
@@ -119,18 +119,20 @@ impl Expectations {
         }
     }
 
-    /// Returns the lines of an old list that a complete run does not replace: those of tests that it skipped and, if it
-    /// `is_narrowed`, of all others that did not run. Otherwise such tests no longer exist.
+    /// Returns the lines of an old list that a complete run does not replace.
     fn about_others(&self, old: &str, is_narrowed: bool) -> Vec<String> {
-        let found = (self.find)(&self.tests.keys().cloned().collect());
-        let ran: BTreeSet<String> = self.tests.keys().map(|key| listed_name(key, &found)).collect();
-        let skipped = self.cases.skipped_tests().map(|test| test.name.path()).chain(self.skipped.clone());
-        let skipped: BTreeSet<String> = skipped.map(|name| written(&name).into_owned()).collect();
-        let stays = |name: &str| {
-            let stem = name.trim_end_matches(".js").trim_end_matches(".mjs");
-            !ran.contains(name) && (is_narrowed || skipped.contains(name) || skipped.contains(stem))
-        };
-        old.lines().filter(|line| name_in(line).is_some_and(stays)).map(String::from).collect()
+        let Some(mut lines) = ListLines::read(old) else { return Vec::new() };
+        for (test, parts) in &self.tests {
+            for part in parts.keys() {
+                lines.ran(test, &part.variant, part.strict);
+            }
+        }
+        for test in self.cases.skipped_tests().map(|test| key_of(&test.name)).chain(self.skipped.clone()) {
+            lines.skipped(&test);
+        }
+        let remaining = lines.remaining(is_narrowed);
+        let numbered = old.lines().zip(1..);
+        numbered.filter(|(_, number)| remaining.contains(number)).map(|(line, _)| line.to_owned()).collect()
     }
 
     fn new_list(&self, is_complete: bool) -> Vec<String> {
@@ -203,7 +205,16 @@ impl Expectations {
 
 /// Returns how a list names the test with this key.
 fn listed_name(key: &str, found: &BTreeMap<String, ListedTest>) -> String {
-    found.get(key).map_or_else(|| written(key).into_owned(), |test| test.name.clone())
+    match (found.get(key), key.strip_suffix(".mjs")) {
+        (Some(test), _) => test.name.clone(),
+        // A replay has no tree. In quotes, the extension would be part of the name.
+        (None, Some(stem)) if written(stem) == stem => key.to_owned(),
+        (None, _) => written(key).into_owned(),
+    }
+}
+
+fn key_of(name: &TestName) -> String {
+    listed_key(&name.path(), name.detail.as_deref())
 }
 
 /// Returns whether a test ran in all of these variants and modes, and ended in each as in this one.

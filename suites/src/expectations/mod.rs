@@ -15,6 +15,7 @@ mod given;
 pub mod jsc;
 pub mod layers;
 pub mod lines;
+pub mod list_lines;
 pub mod outcomes;
 pub mod plain;
 mod read;
