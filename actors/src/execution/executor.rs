@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use actix::Message;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
+use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
     Captured, CaseId, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName, Unrunnable,
 };
@@ -172,7 +173,10 @@ impl LeaseResult {
             if let Exit::Code(code @ ..128) = run.output.exit {
                 let ended =
                     if code == 0 { String::new() } else { format!("; the test ended with exit code {code}") };
-                return Self::Failed(Box::new(Failed::of(case, reason + &ended)));
+                // A sanitizer exits with 1 by default, and its report is on standard error.
+                let said = untrusted_lines(run.output.stderr.text().trim(), LONG);
+                let said = if code == 0 || said.is_empty() { String::new() } else { format!(":\n{said}") };
+                return Self::Failed(Box::new(Failed::of(case, reason + &ended + &said)));
             }
             run.judgement.outcome = Outcome::Fail;
             run.judgement.why = Some(format!("ended with {}; {reason}", run.output.exit));

@@ -42,6 +42,7 @@ impl Checks {
     #[must_use]
     pub fn of_google_test(mut self, name: &str) -> Self {
         self.skip.stdout.extend(google_test::skipped(name));
+        self.stdout.forbidden.push(google_test::LATE_FAILURE.into());
         self.google_test = Some(name.to_owned());
         self
     }

@@ -9,10 +9,18 @@ pub(super) fn passed(name: &str) -> String {
     format!(r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$", regex::escape(name))
 }
 
+/// The pattern of an assertion that fails after the test, while its suite or the environment is torn down.
+pub(super) const LATE_FAILURE: &str = r"\[       OK \] (?s:.*): Failure\r?$";
+
 /// Returns the patterns that say that this test did not run on purpose.
 pub(super) fn skipped(name: &str) -> Vec<String> {
     // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message first.
-    let mut patterns = vec![format!(r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] ")];
+    let own = regex::escape(name);
+    let mut patterns = vec![
+        format!(r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{own}(?: \(\d+ ms\))?\r?$"),
+        // If the environment skips, GoogleTest begins no test.
+        r"Global test environment set-up\.\n.*: Skipped\n(.*)".into(),
+    ];
     if name.contains("DISABLED_") {
         patterns.push("YOU HAVE 1 DISABLED TEST".into());
     }
@@ -42,11 +50,15 @@ mod tests {
         for failing in ["", "[ RUN      ] A.B/0\n", "[       OK ] A.B/01\n", "[  PASSED  ] 0 tests.\n"] {
             assert_eq!(outcome("A.B/0", failing), Outcome::Fail, "{failing}");
         }
+        assert_eq!(outcome("A.B", "[       OK ] A.B\nunit.cc:4: Failure\nFailed\n"), Outcome::Fail);
+        assert_eq!(outcome("A.B", "[  SKIPPED ] Other.Test\n[       OK ] A.B\n"), Outcome::Pass);
     }
 
     #[test]
     fn tests_that_do_not_run_on_purpose_are_skipped() {
         assert_eq!(outcome("A.B", "\x1b[0;32m[  SKIPPED ] \x1b[mA.B\n"), Outcome::Skip);
+        let all = "[----------] Global test environment set-up.\nunit.cc:3: Skipped\nno device\n";
+        assert_eq!(outcome("A.B", all), Outcome::Skip);
         let disabled = "[  PASSED  ] 0 tests.\n\n  YOU HAVE 1 DISABLED TEST\n";
         assert_eq!(outcome("A.DISABLED_B", disabled), Outcome::Skip);
         assert_eq!(outcome("A.B", disabled), Outcome::Fail);
