@@ -34,7 +34,7 @@ const REAPER: &str = r#"
 trap '' HUP INT TERM PIPE
 dir=$1; shift
 said=$(sbatch "$@" </dev/null); status=$?
-job=$(printf '%s\n' "$said" | sed -nE -e 's/ on cluster /;/' \
+job=$(printf '%s\n' "$said" | sed -nE -e "s/$(printf '\033')[[][0-9;]*m//g" -e 's/ on cluster /;/' \
   -e 's/^[[:space:]]*([0-9]+(;[[:alnum:]_.-]+)?)[[:space:]]*$/\1/p' \
   -e 's/.*Submitted batch job ([0-9]+(;[[:alnum:]_.-]+)?).*/\1/p' | sort -u)
 if [ $(echo "$job" | wc -w) -eq 1 ]; then

@@ -11,6 +11,9 @@ use crate::run::launch::process;
 /// A task has left the queue if this many answers in a row lack it. One is not enough: a busy controller or a site's cache
 /// gives empty answers, and Slurm lists a task for minutes after its end.
 const MAX_ABSENCES: u32 = 4;
+/// The same for a task that no answer has had yet. The pauses between questions grow, so these take more than a minute,
+/// which outlasts a cache that was filled before the job was submitted.
+const MAX_FIRST_ABSENCES: u32 = 8;
 
 /// What Slurm has said about the tasks.
 #[derive(Debug, Default)]
@@ -53,8 +56,11 @@ impl TaskStates {
     /// Returns how a task has ended, if it has. Reads well after "its job".
     pub(super) fn end_of(&self, task: u32) -> Option<&'static str> {
         let Some((state, reason)) = self.listed.get(&task) else {
-            let absences = self.answers - self.last_seen.get(&task).unwrap_or(&0);
-            return (absences >= MAX_ABSENCES).then_some("has left the queue");
+            let is_gone = match self.last_seen.get(&task) {
+                Some(seen) => self.answers - seen >= MAX_ABSENCES,
+                None => self.answers >= MAX_FIRST_ABSENCES,
+            };
+            return is_gone.then_some("has left the queue");
         };
         Some(match (state.as_str(), reason.as_str()) {
             ("TIMEOUT" | "DEADLINE", _) | ("COMPLETING", "TimeLimit") => "has reached its time limit",
@@ -109,7 +115,7 @@ mod tests {
     fn a_task_has_left_the_queue_only_if_several_answers_in_a_row_lack_it() {
         for lacking in [said("", ""), said("2 RUNNING None", ""), Err("error: Invalid job id".into())] {
             let mut states = TaskStates::default();
-            for _ in 1..MAX_ABSENCES {
+            for _ in 1..MAX_FIRST_ABSENCES {
                 states.note(lacking.clone()).unwrap();
                 assert_eq!(states.end_of(1), None);
             }
@@ -125,7 +131,7 @@ mod tests {
     #[test]
     fn an_error_says_nothing_about_a_task_whatever_the_exit_code() {
         let mut states = TaskStates::default();
-        for _ in 0..MAX_ABSENCES {
+        for _ in 0..MAX_FIRST_ABSENCES {
             assert!(states.note(said("CLUSTER: a", "slurm_load_jobs error: timed out")).is_err());
             assert!(states.note(Err("no answer in 60 s".into())).is_err());
         }
