@@ -207,6 +207,13 @@ fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
     command.current_dir(outer.root()).env("GIT_DIR", outer.path(".git")).env("GIT_INDEX_FILE", ".git/index");
     let ran = Ran(command.output().unwrap());
     assert_eq!(ran.stdout(), "mjsunit/a (default)\n", "{}", ran.all());
+
+    // In the hook of a bare repository, only these variables lead to it.
+    let bare = tempfile::tempdir().unwrap();
+    std::fs::rename(outer.path(".git"), bare.path().join("git")).unwrap();
+    command.env("GIT_DIR", bare.path().join("git")).env("GIT_WORK_TREE", outer.root());
+    let ran = Ran(command.output().unwrap());
+    assert_eq!(ran.stdout(), "mjsunit/a (default)\n", "{}", ran.all());
 }
 
 /// Regression: edits behind a link, in a submodule, and in repositories within the tree were missed.

@@ -115,6 +115,15 @@ fn git(dir: &Path, words: &[impl AsRef<OsStr>]) -> Result<Vec<u8>, String> {
     for variable in OF_ONE_REPOSITORY {
         command.env_remove(variable);
     }
+    // The hook of a bare repository may name a working directory, which then has no `.git`.
+    let named = |variable| std::path::absolute(std::env::var_os(variable)?).ok();
+    if let Some((repository, top)) = named("GIT_DIR").zip(named("GIT_WORK_TREE"))
+        && let Ok(top) = top.canonicalize()
+        && dir.starts_with(&top)
+        && !dir.ancestors().take_while(|part| *part != top).any(is_repository)
+    {
+        command.env("GIT_DIR", repository).env("GIT_WORK_TREE", top);
+    }
     let run = command.arg("-C").arg(dir).args(words).output();
     let output = run.map_err(|error| format!("cannot run git: {error}"))?;
     if output.status.success() {
