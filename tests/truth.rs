@@ -332,3 +332,46 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_report_of_a_sanitizer_is_shown_although_the_expected_file_is_missing() {
+    let tree =
+        scripts("[judge]\nexpected = '{dir}/{name}.out'\n", &[("a", "echo AddressSanitizer >&2; exit 1")]);
+    says(&tree.run(&[]), 1, &["cannot read the expected output", "AddressSanitizer"]);
+}
+
+#[test]
+fn no_report_of_an_earlier_run_survives_a_wrong_option_or_a_kill_while_tests_are_listed() {
+    let tree = scripts("", &[("a", "")]);
+    tree.file("runner.toml", "junitout = 'junit.xml'\n");
+    let is_green = || fs::read_to_string(tree.path("junit.xml")).is_ok_and(|it| it.contains(r#"errors="0""#));
+    let run = |args: &[&str]| {
+        let mut command = Command::new(RUNNER);
+        command.current_dir(tree.root()).env("HOME", tree.path("home")).env_remove("XDG_CONFIG_HOME");
+        command.args(["--no-network", "--no-history"]).args(args).output().unwrap().status.code()
+    };
+    for wrong in [["--test-list", "no-such-file"], ["--no-sorting", "--shuffle"]] {
+        assert_eq!((run(&[]), is_green()), (Some(0), true));
+        assert_eq!((run(&wrong), is_green()), (Some(2), false), "{wrong:?}");
+    }
+    assert_eq!((run(&[]), is_green()), (Some(0), true));
+    tree.file("test/g/suite.toml", "kind = 'gtest'\nprogram = '{root}/units'\n");
+    program(&tree, "units", "#!/bin/sh\nkill -KILL $PPID\n");
+    assert_eq!((run(&["g"]), is_green()), (None, false));
+}
+
+#[test]
+fn a_run_that_cannot_start_replaces_neither_a_list_nor_the_target_of_a_link() {
+    let tree = scripts("", &[("a", "")]);
+    let outside = tempfile::NamedTempFile::new().unwrap();
+    let [list, link] = ["known.txt", "link.xml"].map(|name| tree.path(name).to_str().unwrap().to_owned());
+    tree.file("known.txt", "s/a FAIL\n");
+    says(&tree.run(&["--write-expectations", &list, "--junitout", &list]), 5, &["two reports to one file"]);
+    says(&tree.run(&["--conformance", &list]), 2, &["--conformance works only"]);
+    assert_eq!(fs::read_to_string(&list).unwrap(), "s/a FAIL\n");
+
+    // Whether the user's file asks for the sandbox is unknown.
+    symlink(outside.path(), &link).unwrap();
+    says(&tree.run(&["--profile", "none", "--junitout", &link]), 2, &[]);
+    assert_eq!(fs::read(outside.path()).unwrap(), b"");
+}

@@ -31,7 +31,7 @@ use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
 use crate::runner::unstarted::Unstarted;
-use crate::runner::{choosing, list, node, overview, quiet, subcommand, verify};
+use crate::runner::{choosing, list, node, overview, quiet, reporters, subcommand, verify};
 
 /// Runs the command line. Returns the exit code.
 pub fn main(mut cli: Cli) -> u8 {
@@ -42,10 +42,11 @@ pub fn main(mut cli: Cli) -> u8 {
     };
     let runs_tests = !cli.lists() && !cli.shows_peers && cli.special.debugger.is_none();
     let mut unstarted = Unstarted::new(&cli, logs);
-    let (list, result) = match cli.add_listed_tests() {
-        Ok(list) => (list, execute(cli, &mut unstarted)),
-        Err(error) => (None, Err(error.into())),
-    };
+    let mut list = None;
+    let result = configure(&mut cli, &mut unstarted).and_then(|(root, settings)| {
+        list = cli.add_listed_tests()?;
+        execute(&cli, settings, &root, &unstarted)
+    });
     match result.map_err(|error| error.explained(shell.as_deref())) {
         Ok(code) => code,
         // The reader of a list has closed the pipe (`runner --list | head`): not an error.
@@ -70,25 +71,32 @@ fn fail(error: &AppError) -> u8 {
     error.exit_code()
 }
 
-/// Does what the command line asks for. `unstarted` learns where the reports go.
-fn execute(mut cli: Cli, unstarted: &mut Unstarted) -> Result<u8, AppError> {
-    if cli.settings.no_sorting && cli.shuffle.is_some() {
+/// Finds the tree and its settings. This comes before any other check, so that `unstarted` learns where the reports go.
+fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(PathBuf, Settings), AppError> {
+    let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
+    unstarted.enter(&root);
+    let notes = cli.node.notes(&cli.settings, &root);
+    let has_two_orders = cli.settings.no_sorting && cli.shuffle.is_some();
+    let settings = settings(cli, &root)?;
+    unstarted.configure(&settings);
+    if has_two_orders {
         return Err(AppError::TwoOrders);
     }
-    if cli.verifies {
-        check_verifiable(&cli)?;
-    }
-    let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
-    let notes = cli.node.notes(&cli.settings, &root)?;
-    let mut settings = settings(&mut cli, &root)?;
-    unstarted.configure(&settings, &root);
-    if left_out::are_for_any_suite(&cli.tests) {
-        settings.missing.get_or_insert(OnMissing::Skip);
-    }
     for note in
-        cli.legacy.notes(cli.framework == Some(settings::Framework::NumFuzzer)).into_iter().chain(notes)
+        cli.legacy.notes(cli.framework == Some(settings::Framework::NumFuzzer)).into_iter().chain(notes?)
     {
         notice!("runner: {note}");
+    }
+    Ok((root, settings))
+}
+
+/// Does what the command line asks for.
+fn execute(cli: &Cli, mut settings: Settings, root: &Path, unstarted: &Unstarted) -> Result<u8, AppError> {
+    if cli.verifies {
+        check_verifiable(cli)?;
+    }
+    if left_out::are_for_any_suite(&cli.tests) {
+        settings.missing.get_or_insert(OnMissing::Skip);
     }
     if let Some(shard) = opening::shard_of_environment()? {
         let (index, count) = shard.id_and_count();
@@ -99,16 +107,16 @@ fn execute(mut cli: Cli, unstarted: &mut Unstarted) -> Result<u8, AppError> {
             );
         }
     }
-    if let Some(option) = cli.test262.warming().and(opening::needs_cold_verdicts(&cli, &settings)) {
+    if let Some(option) = cli.test262.warming().and(opening::needs_cold_verdicts(cli, &settings)) {
         notice!("runner: --warm has no effect with {option}: each test runs in a process of its own");
     }
     if cli.legacy.download_data || cli.legacy.download_data_only {
-        left_out::report_missing_data(&root, &settings);
+        left_out::report_missing_data(root, &settings);
         if cli.legacy.download_data_only {
             return Ok(0);
         }
     }
-    let chosen = Chosen::read(&cli, &settings, &root)?;
+    let chosen = Chosen::read(cli, &settings, root)?;
     if chosen.rerun.as_ref().is_some_and(LastRun::is_empty) {
         Console::monochrome().line(NOTHING_FAILED);
         return Ok(0);
@@ -121,34 +129,35 @@ fn execute(mut cli: Cli, unstarted: &mut Unstarted) -> Result<u8, AppError> {
         }
         let debugger = debugger::words(value)?;
         let signals = SignalWatch::start(signals::exit_code)?;
-        return once(&cli, &settings, &root, &chosen, only, &Purpose::Debug(debugger, signals));
+        return once(cli, &settings, root, &chosen, only, &Purpose::Debug(debugger, signals));
     }
     if cli.lists() || cli.shows_peers {
         SignalWatch::start(signals::exit_code)?.arm();
-        return once(&cli, &settings, &root, &chosen, only, &Purpose::Look);
+        return once(cli, &settings, root, &chosen, only, &Purpose::Look);
     }
     if let Some(path) = settings.write_expectations.as_ref().filter(|path| !may_be_plain_list(path)) {
         return Err(AppError::NoListName(path.clone()));
     }
     if let Some(path) = &cli.control.events {
-        check_events(path, &left_out::test_root(&root, &settings))
+        check_events(path, &left_out::test_root(root, &settings))
             .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
     }
-    node::prepare_temp_dir(&mut settings, &root)?;
+    node::prepare_temp_dir(&mut settings, root)?;
     let interrupted = unstarted.clone();
     let signals = SignalWatch::start(move |reason| interrupted.interrupted(reason))?;
     let run = Purpose::Run(signals.clone(), unstarted.logs());
     if cli.control.until_fail {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(1));
-        let interrupted = || signals.exit_code();
-        let round = |round: Round| match once(&cli, &settings, &root, &chosen, round, &run) {
+        // A signal may come when the reports of a round are written already.
+        let interrupted = || signals.reason().map(|reason| unstarted.interrupted(reason));
+        let round = |round: Round| match once(cli, &settings, root, &chosen, round, &run) {
             // The time was over while the tests of another round were listed.
             Err(AppError::Open(_)) if round.number > 1 && deadline.is_over() => Ok(NO_TESTS),
             result => result,
         };
         again::until_fail(deadline, interrupted, round)
     } else {
-        once(&cli, &settings, &root, &chosen, only, &run)
+        once(cli, &settings, root, &chosen, only, &run)
     }
 }
 
@@ -329,6 +338,9 @@ fn once(
     let first = round.number == 1;
     if let Purpose::Run(signals, _) | Purpose::Debug(_, signals) = purpose {
         signals.arm();
+    }
+    if matches!(purpose, Purpose::Run(..)) {
+        reporters::discard_old(settings, &cli.control, root);
     }
     let options = options_of_run(cli, settings, root)?;
     let selection = choosing::selection(&options, &cli.choosing.filter, chosen.rerun.is_some());

@@ -101,6 +101,21 @@ pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     Ok(RunnerConfig { settings, warnings, from_tree })
 }
 
+/// Returns the options of the command line, with the environment if that is valid.
+pub fn without_files(options: Settings) -> Settings {
+    let sources = Sources {
+        root: Path::new(""),
+        root_given: false,
+        untrusted: false,
+        user_directory: None,
+        file: false,
+        profile: None,
+        variables: std::env::vars_os().collect(),
+        options: options.clone(),
+    };
+    load(sources).map_or(options, |config| config.settings)
+}
+
 /// The settings of a file, or of one of its profiles.
 struct FileLayer {
     settings: Table,

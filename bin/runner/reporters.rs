@@ -13,8 +13,8 @@ use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 use crate::report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending, Expectations,
     Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, OldList, Plain, Regenerate, Repeats,
-    ReportError, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput, Stream, SystemMemory, Tap,
-    Times, Verbose, WithoutOutput,
+    ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput, Stream,
+    SystemMemory, Tap, Times, Verbose, WithoutOutput,
 };
 use crate::runner::control::Control;
 use crate::runner::settings::{Progress, Settings, ShowOutput};
@@ -116,7 +116,7 @@ pub fn of_test262(
     if !tree.has_labels() {
         return Ok(None);
     }
-    let file = file.map(|path| files.results(path)).transpose()?;
+    let file = file.map(|path| files.file(path).inspect(ReportFile::discard_old)).transpose()?;
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
     let scorer =
@@ -252,10 +252,10 @@ pub fn of_files(
     let (context, cases) = (|| context.clone(), || Arc::clone(cases));
     if let Some(path) = &settings.json_test_results {
         let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
-        reporters.push(files.results(path).map(|file| boxed(Json::new(file, context(), cases(), cutoff))));
+        reporters.push(files.file(path).map(|file| boxed(Json::new(file, context(), cases(), cutoff))));
     }
     if let Some(path) = &control.flakiness_results {
-        reporters.push(files.results(path).map(Flakiness::new).map(boxed));
+        reporters.push(files.file(path).map(Flakiness::new).map(boxed));
     }
     if let Some(path) = &control.ci_test_completion {
         reporters.push(files.log(path, true).map(Completion::new).map(boxed));
@@ -265,9 +265,31 @@ pub fn of_files(
     }
     if let Some(path) = &settings.junitout {
         let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");
-        reporters.push(files.results(path).map(|file| boxed(Junit::new(file, name, context(), cases()))));
+        reporters.push(files.file(path).map(|file| boxed(Junit::new(file, name, context(), cases()))));
     }
     reporters
+}
+
+/// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
+/// stays, and the run says why when it opens its reports.
+pub fn discard_old(settings: &Settings, control: &Control, root: &Path) {
+    let mut files = ReportFiles::for_tree(root, settings.sandbox);
+    reserve_list(settings, &mut files);
+    let results =
+        [&settings.json_test_results, &control.flakiness_results, &settings.logfile, &settings.junitout];
+    for path in results.into_iter().flatten().filter(|path| path.is_file()) {
+        if let Ok(file) = files.file(path) {
+            file.discard_old();
+        }
+    }
+}
+
+/// Keeps reports away from the list of `--write-expectations`, which people maintain.
+pub fn reserve_list(settings: &Settings, files: &mut ReportFiles) {
+    if let Some(list) = settings.write_expectations.as_ref().filter(|list| list.is_file()) {
+        // A list that cannot be written is in no danger.
+        let _ = files.file(list);
+    }
 }
 
 /// The reporter that writes `--write-expectations`.

@@ -91,9 +91,9 @@ impl SignalWatch {
         self.0.change(EndingSignals::None);
     }
 
-    /// Returns the exit code of a run that the signal ends that came, if one did.
-    pub fn exit_code(&self) -> Option<u8> {
-        self.0.received(EndingSignals::All).map(exit_code)
+    /// Returns what the signal means that came, if one did.
+    pub fn reason(&self) -> Option<StopReason> {
+        self.0.received(EndingSignals::All)
     }
 }
 

@@ -24,7 +24,7 @@ use crate::runner::recording::{self, EventLogs, Recording};
 use crate::runner::reporters;
 use crate::runner::run::{self, LOST_REPORT};
 use crate::runner::settings::{Progress, Settings};
-use crate::runner::{left_out, opening};
+use crate::runner::{config, left_out, opening};
 
 /// What the reports need to know. The list of `--write-expectations` stays as it was: no test has said anything new.
 #[derive(Clone)]
@@ -39,11 +39,13 @@ pub struct Unstarted {
 }
 
 impl Unstarted {
-    /// Prepares for a run that begins now. Until [`Self::configure`], only the reports of the command line are known.
+    /// Prepares for a run that begins now. Until [`Self::configure`], only the reports of the command line and the
+    /// environment are known.
     pub fn new(cli: &Cli, logs: EventLogs) -> Self {
+        let settings = config::without_files(cli.settings.clone());
         Self {
             // Without a tree, there is no place for a record.
-            settings: Settings { no_record: true, ..cli.settings.clone() },
+            settings: Settings { no_record: true, ..settings },
             control: cli.control.clone(),
             builds: cli.builds.clone(),
             conformance: cli.test262.conformance.clone(),
@@ -53,10 +55,15 @@ impl Unstarted {
         }
     }
 
-    /// Takes the tree and all its settings into account.
-    pub fn configure(&mut self, settings: &Settings, root: &Path) {
-        self.settings = settings.clone();
+    /// Takes the tree into account. Its links are not trusted yet: a file of settings may ask for the sandbox.
+    pub fn enter(&mut self, root: &Path) {
         self.root = root.to_owned();
+        self.settings.sandbox = true;
+    }
+
+    /// Takes all settings into account.
+    pub fn configure(&mut self, settings: &Settings) {
+        self.settings = settings.clone();
     }
 
     /// Where the event log goes.
@@ -76,13 +83,18 @@ impl Unstarted {
         match error {
             // A run that breaks off in order has written its own reports.
             AppError::Run(run::Error::Run(RunError::Broken(_))) => {}
+            // The file was never meant to be replaced by such a report.
+            AppError::NoConformance => Self { conformance: None, ..self.clone() }.could_not_start(error),
             // A run that got this far has ended its own log.
             AppError::Run(run::Error::Run(_)) => drop(self.write(&self.end(StopReason::Broken, cause), None)),
-            _ => {
-                let end = self.end(StopReason::CouldNotStart { exit_code: error.exit_code() }, cause);
-                self.write(&end, self.may_write_events().then_some(&self.logs));
-            }
+            _ => self.could_not_start(error),
         }
+    }
+
+    fn could_not_start(&self, error: &AppError) {
+        let end =
+            self.end(StopReason::CouldNotStart { exit_code: error.exit_code() }, Some(error.to_string()));
+        self.write(&end, self.may_write_events().then_some(&self.logs));
     }
 
     /// The error may have come before the run has checked that `--events` names no file of another kind.
@@ -129,6 +141,7 @@ impl Unstarted {
         };
         let cases: Arc<dyn Cases> = Arc::new(NoCases);
         let mut files = ReportFiles::for_tree(&self.root, self.settings.sandbox);
+        reporters::reserve_list(&self.settings, &mut files);
         let mut opened = reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files);
         if let Some(path) = &self.conformance {
             let scorer = Scorer::new(Box::new(|_| None), Vec::new());

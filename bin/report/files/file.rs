@@ -113,7 +113,7 @@ impl ReportFile {
     }
 
     /// Removes what the file has now. One that is mounted in its place, as containers do, is emptied.
-    pub(super) fn discard_old(&self) {
+    pub fn discard_old(&self) {
         if let Target::Replaced(path) = &self.target
             && fs::remove_file(path).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy)
         {

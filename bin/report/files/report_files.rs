@@ -36,15 +36,6 @@ impl ReportFiles {
         ReportFile::delivered(path, Arc::clone(&self.delivery))
     }
 
-    /// As [`Self::file`], for results. Those of an earlier run are removed now: if this run is killed, they would pass for
-    /// its own.
-    ///
-    /// # Errors
-    /// The same.
-    pub fn results(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
-        self.file(path).inspect(ReportFile::discard_old)
-    }
-
     /// Takes and opens the file of a report that is written during the run: after what it contains if `append` is
     /// set, and otherwise emptied.
     ///
@@ -116,7 +107,7 @@ impl ReportFiles {
             return Ok(());
         }
         if let (Some(root), Ok(whole)) = (&self.guarded, std::path::absolute(path))
-            && whole.ancestors().any(|part| part.starts_with(root) && part.is_symlink())
+            && whole.ancestors().any(|part| part.is_symlink() && is_in(root, part))
         {
             return Err(ReportError::new(
                 path,
@@ -130,6 +121,11 @@ impl ReportFiles {
         self.taken.push((path.to_owned(), new));
         Ok(())
     }
+}
+
+/// Whether a link is itself in the tree, however the path to it is spelt.
+fn is_in(root: &Path, link: &Path) -> bool {
+    link.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| dir.starts_with(root))
 }
 
 /// A file to which a report is added at the run's end, after what others have written there.
