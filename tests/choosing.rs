@@ -210,7 +210,7 @@ fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
 
     // In the hook of a bare repository, only these variables lead to it.
     let bare = tempfile::tempdir().unwrap();
-    std::fs::rename(outer.path(".git"), bare.path().join("git")).unwrap();
+    fs::rename(outer.path(".git"), bare.path().join("git")).unwrap();
     command.env("GIT_DIR", bare.path().join("git")).env("GIT_WORK_TREE", outer.root());
     let ran = Ran(command.output().unwrap());
     assert_eq!(ran.stdout(), "mjsunit/a (default)\n", "{}", ran.all());

@@ -24,7 +24,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: inputs ROOT SCRATCH PATH...".into());
     };
     fs::create_dir(&scratch)?;
-    let mut selection = Selection { root, chosen: args.collect(), ..Selection::default() };
+    let mut selection = Selection { root: root.into(), chosen: args.collect(), ..Selection::default() };
     let cache_path = scratch.join("stat-cache");
     let load = || StatCache::load(&cache_path);
 

@@ -21,6 +21,7 @@ use crate::runner::data::Lacking;
 use crate::runner::debugger;
 use crate::runner::elsewhere::CacheMode;
 use crate::runner::error::AppError;
+use crate::runner::git::Git;
 use crate::runner::history::{self, History, LastRun};
 use crate::runner::left_out::{self, LeftOut};
 use crate::runner::opening::{self, describe, open, options_of_run, root};
@@ -30,6 +31,7 @@ use crate::runner::recording::{EventLogs, check_events};
 use crate::runner::run::{self, Run};
 use crate::runner::settings::{self, ListFormat, OnMissing, Settings};
 use crate::runner::signals::{self, SignalWatch};
+use crate::runner::tree_root::TreeRoot;
 use crate::runner::unstarted::Unstarted;
 use crate::runner::{choosing, list, node, overview, quiet, reporters, subcommand, verify};
 
@@ -72,13 +74,14 @@ fn fail(error: &AppError) -> u8 {
 }
 
 /// Finds the tree and its settings. This comes before any other check, so that `unstarted` learns where the reports go.
-fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(PathBuf, Settings), AppError> {
+fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(TreeRoot, Settings), AppError> {
     let root = root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     unstarted.enter(&root);
     let notes = cli.node.notes(&cli.settings, &root);
     let has_two_orders = cli.settings.no_sorting && cli.shuffle.is_some();
     let settings = settings(cli, &root)?;
-    unstarted.configure(&settings);
+    let root = opening::tree_root(&root, cli, &settings)?;
+    unstarted.configure(&settings, &root);
     if has_two_orders {
         return Err(AppError::TwoOrders);
     }
@@ -91,7 +94,12 @@ fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(PathBuf, Setti
 }
 
 /// Does what the command line asks for.
-fn execute(cli: &Cli, mut settings: Settings, root: &Path, unstarted: &Unstarted) -> Result<u8, AppError> {
+fn execute(
+    cli: &Cli,
+    mut settings: Settings,
+    root: &TreeRoot,
+    unstarted: &Unstarted,
+) -> Result<u8, AppError> {
     if cli.verifies {
         check_verifiable(cli)?;
     }
@@ -291,7 +299,7 @@ struct Chosen {
 }
 
 impl Chosen {
-    fn read(cli: &Cli, settings: &Settings, root: &Path) -> Result<Self, AppError> {
+    fn read(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Result<Self, AppError> {
         if cli.choosing.filter.is_empty()
             && cli.control.rerun_failed.is_none()
             && !settings.flaky_from_history
@@ -306,7 +314,7 @@ impl Chosen {
         }
         let last_run = || last_run(&describe(&choices, &options)?, root, settings);
         let tests = left_out::test_root(root, settings);
-        let (filters, facts) = cli.choosing.filters(root, &tests, last_run)?;
+        let (filters, facts) = cli.choosing.filters(&Git::new(root, settings), &tests, last_run)?;
         let rerun = match &cli.control.rerun_failed {
             None => None,
             Some(None) => Some(last_run()?),
@@ -330,7 +338,7 @@ impl Chosen {
 fn once(
     cli: &Cli,
     settings: &Settings,
-    root: &Path,
+    root: &TreeRoot,
     chosen: &Chosen,
     round: Round,
     purpose: &Purpose,

@@ -13,7 +13,7 @@ use flotilla_suites::{
 
 use crate::report::Context;
 use crate::runner::error::AppError;
-use crate::runner::git::changed_files;
+use crate::runner::git::Git;
 use crate::runner::history::LastRun;
 
 options! {
@@ -84,14 +84,14 @@ impl Choosing {
         !self.exclude.is_empty() || !self.filter.is_empty()
     }
 
-    /// Reads the expressions, and finds out what they ask about tests that the tree at `root` does not know. `tests` is the
+    /// Reads the expressions, and finds out what they ask about tests that the tree does not know. `tests` is the
     /// directory of suites; `last` reads the history.
     ///
     /// # Errors
     /// An invalid expression, git, or the history.
     pub fn filters(
         &self,
-        root: &Path,
+        git: &Git<'_>,
         tests: &Path,
         last: impl FnOnce() -> Result<LastRun, AppError>,
     ) -> Result<(Vec<TestFilter>, Arc<FilterFacts>), AppError> {
@@ -103,7 +103,8 @@ impl Choosing {
             for (predicate, _) in filter.expr.predicates() {
                 match &predicate.property {
                     TestProperty::Changed(revision) if !changed.contains_key(revision) => {
-                        let files = changed_files(root, tests, revision)
+                        let files = git
+                            .changed_files(tests, revision)
                             .map_err(|reason| filter.error(predicate.at, reason, Vec::new()))?;
                         changed.insert(revision.clone(), ChangedFiles::new(files));
                     }

@@ -86,8 +86,9 @@ options! {
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub no_config: bool,
 
-        /// Refuse settings in the tree's runner.toml that choose programs or peers. Do not let Python evaluate
-        /// V8's tables. With --list or --cat, run no command to list tests.
+        /// Refuse settings in the tree's runner.toml that choose programs or peers, and links that leave the tree.
+        /// Without --sandbox: do not let Python evaluate V8's tables, and if no test runs, run no command to list
+        /// tests.
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub untrusted_tree: bool,
 

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::with_bytes_shown;
+use flotilla_roots::ReadRoot;
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
@@ -72,32 +73,29 @@ struct Sections {
 ///
 /// # Errors
 /// [`ConfigError`] if a layer is invalid, or there is no such profile.
-pub fn load(sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
+pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let named = sources.variables.iter().find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
     let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
     // With --no-config, the variable that names a profile is ignored.
     let profile = sources.profile.map(str::to_owned).or(named.filter(|_| sources.file));
-    let files = if sources.file { file_layers(&sources, profile.as_deref())? } else { Vec::new() };
-    let mut layers: Vec<Table> = files.iter().map(|file| section(file.settings.clone())).collect();
-    let Sources { root, variables, options, .. } = sources;
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
-    let (variables, warnings) =
-        environment(SECTIONS, foreign, variables, check).map_err(credentials::without_values)?;
+    let (variables, warnings) = environment(SECTIONS, foreign, std::mem::take(&mut sources.variables), check)
+        .map_err(credentials::without_values)?;
+    let mut above = Vec::new();
     for layer in variables {
         // Cannot fail: `check` has read the layer.
         let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else { continue };
         let given = |key: &str, _: &Value| layer.get(SECTION).is_some_and(|keys| keys.get(key).is_some());
-        layers.push(layer_of(&from_here(runner)?, given)?);
+        above.push(layer_of(&from_here(runner)?, given)?);
     }
-    layers.push(layer_of(&from_here(options)?, is_given)?);
+    above.push(layer_of(&from_here(std::mem::take(&mut sources.options))?, is_given)?);
+    let sandbox = above.iter().rev().find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool());
+    let files = if sources.file { file_layers(&sources, profile.as_deref(), sandbox)? } else { Vec::new() };
+    let mut layers: Vec<Table> =
+        files.iter().map(|file| section(file.settings.clone())).chain(above).collect();
     let from_tree = from_tree(&files, &layers);
     credentials::keep_with_their_server(&mut layers, SECTION);
     let Sections { runner: settings } = lay(SECTIONS, layers)?;
-    // The tests of an earlier run may have written the file, with any mode.
-    if settings.sandbox && files.iter().any(|file| file.of_tree && file.settings.contains_key("inputs")) {
-        let detail = "inputs would widen the sandbox; pass them with --inputs".to_owned();
-        return Err(ConfigError::Content { path: root.join(NAME), detail });
-    }
     Ok(RunnerConfig { settings, warnings, from_tree })
 }
 
@@ -123,15 +121,30 @@ struct FileLayer {
 }
 
 /// The layers of the files, the lowest first: the user's settings, the tree's, then their profiles in the same order.
-fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<FileLayer>, ConfigError> {
+/// `sandbox` is what the layers above say about it.
+fn file_layers(
+    sources: &Sources<'_>,
+    profile: Option<&str>,
+    sandbox: Option<bool>,
+) -> Result<Vec<FileLayer>, ConfigError> {
     let user = sources.user_directory.as_ref().map(|dir| dir.join(NAME));
-    let user = user.map(|path| ConfigFile::read(path, Some("--no-config ignores it"))).transpose()?.flatten();
+    let user = user
+        .map(|path| ConfigFile::read(&ReadRoot::default(), path, Some("--no-config ignores it")))
+        .transpose()?
+        .flatten();
     let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
-    let tree = ConfigFile::read(sources.root.join(NAME), (!sources.root_given).then_some(way_out))?;
+    let asks = |file: &Option<ConfigFile>| file.as_ref().is_some_and(|file| file.asks_for_sandbox(profile));
+    let is_untrusted = sources.untrusted || sandbox.unwrap_or_else(|| asks(&user));
+    let path = sources.root.join(NAME);
+    let root = if is_untrusted { ReadRoot::confined(sources.root, []) } else { Ok(sources.root.into()) };
+    let root = root.map_err(|source| ConfigError::Read { path: path.clone(), source })?;
+    let tree = ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?;
+    // The tests of an earlier run in the sandbox may have written the file, with any mode.
+    let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
     let (mut layers, mut of_profile) = (Vec::new(), Vec::new());
     for (file, of_tree) in [(&user, false), (&tree, true)] {
         let Some(file) = file else { continue };
-        let rights = TreeRights { root: sources.root, untrusted: sources.untrusted, private: file.private };
+        let rights = TreeRights { root: sources.root, untrusted, private: file.private };
         let layer = |settings: &Table| {
             let mut settings = settings.clone();
             let admitted = if of_tree { rights.admit(&mut settings) } else { Ok(()) };

@@ -6,8 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_actors::kit::other_owner;
-use rustix::fs::{Mode, OFlags};
-use rustix::io::Errno;
+use flotilla_roots::ReadRoot;
 use toml::{Table, Value};
 
 use crate::options::{ConfigError, parse};
@@ -35,9 +34,13 @@ impl ConfigFile {
     ///
     /// # Errors
     /// [`ConfigError`] if it cannot be read, is another user's, or is invalid.
-    pub fn read(path: PathBuf, way_out: Option<&'static str>) -> Result<Option<Self>, ConfigError> {
+    pub fn read(
+        root: &ReadRoot,
+        path: PathBuf,
+        way_out: Option<&'static str>,
+    ) -> Result<Option<Self>, ConfigError> {
         let unreadable = |source| ConfigError::Read { path: path.clone(), source };
-        let opened = open(&path);
+        let opened = open(root, &path);
         // The owner of what was opened counts as well: the name may lead to another file by now.
         let of_opened = || other_owner(&opened.as_ref().ok()?.as_ref()?.1);
         if let Some(way_out) = way_out
@@ -60,14 +63,21 @@ impl ConfigFile {
         let private = is_closed && other_owner(&found).is_none() && !path.is_symlink();
         Ok(Some(Self { path, settings, profiles, private }))
     }
+
+    /// Whether the file, with this profile, switches the sandbox on.
+    pub fn asks_for_sandbox(&self, profile: Option<&str>) -> bool {
+        let of_profile = profile.and_then(|name| self.profiles.get(name)?.get("sandbox"));
+        [of_profile, self.settings.get("sandbox")].into_iter().flatten().any(|it| it.as_bool() == Some(true))
+    }
 }
 
 /// Opens a small regular file. A pipe or a device in its place neither blocks nor fills the memory.
-fn open(path: &Path) -> io::Result<Option<(File, Metadata)>> {
-    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let file = match rustix::fs::open(path, flags, Mode::empty()) {
-        Err(Errno::NOENT | Errno::NOTDIR) if !path.is_symlink() => return Ok(None),
-        opened => File::from(opened?),
+fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
+    let is_missing =
+        |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+    let file = match root.open_any(path) {
+        Err(error) if is_missing(&error) && !path.is_symlink() => return Ok(None),
+        opened => opened?,
     };
     let found = file.metadata()?;
     if !found.is_file() || found.len() > MOST_BYTES {

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use flotilla_roots::ReadRoot;
+
 /// The data of one suite.
 struct Data {
     /// Its directory below the test root; the first component is the suite.
@@ -70,6 +72,11 @@ const ALL_DATA: [Data; 9] = [
     },
 ];
 
+/// Returns the directories of data, below the test root. People often link them to a copy that several trees share.
+pub fn places() -> impl Iterator<Item = &'static str> {
+    ALL_DATA.iter().map(|data| data.place)
+}
+
 /// A suite that lacks its data.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Lacking {
@@ -81,7 +88,7 @@ pub struct Lacking {
 
 /// The wanted suites that lack their data. `test_root` is the directory of the suites. `DEPS` is read only if some data
 /// is missing.
-pub fn missing(root: &Path, test_root: &Path, wanted: impl Fn(&str) -> bool) -> Vec<Lacking> {
+pub fn missing(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool) -> Vec<Lacking> {
     let is_absent = |data: &&Data| {
         wanted(data.suite())
             && test_root.join(data.suite()).is_dir()
@@ -91,7 +98,7 @@ pub fn missing(root: &Path, test_root: &Path, wanted: impl Fn(&str) -> bool) -> 
     if absent.is_empty() {
         return Vec::new();
     }
-    let deps = std::fs::read_to_string(root.join("DEPS")).unwrap_or_default();
+    let deps = root.text("DEPS").unwrap_or_default();
     // Older trees get this data from a bucket, newer ones from a repository: report only the one that applies.
     let does_not_apply = |data: &&&Data| match data.place {
         "wasm-js/tests" => !test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
@@ -154,8 +161,10 @@ mod tests {
         let deps =
             format!("deps = {{\n  'test/test262/data':\n    Var('x') + '/y.git' + '@' + '{REVISION}',\n}}");
         std::fs::write(root.path().join("DEPS"), deps).unwrap();
-        let lines =
-            missing(root.path(), &test, |_| true).into_iter().map(|data| data.line).collect::<Vec<_>>();
+        let lines = missing(&root.path().into(), &test, |_| true)
+            .into_iter()
+            .map(|data| data.line)
+            .collect::<Vec<_>>();
         assert_eq!(lines.len(), 2, "{lines:?}");
         assert_eq!(
             lines[0],

@@ -1,10 +1,9 @@
 //! `--debugger`: runs the one selected test in a debugger.
 
-use std::path::Path;
-
 use flotilla_actors::execution::pool::{DebuggingError, debug};
 use flotilla_actors::execution::process::Launcher;
 use flotilla_messages::{CaseId, Cases};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::syntax::text::shlex::{self, SplitError};
 
 use crate::helper_process;
@@ -95,13 +94,13 @@ fn only(cases: &dyn Cases) -> Result<CaseId, DebuggerError> {
 /// [`DebuggerError`]
 pub fn run(
     debugger: &[String],
-    root: &Path,
+    root: &ReadRoot,
     cases: &dyn Cases,
     keeps_lang: bool,
 ) -> Result<u8, DebuggerError> {
     let case = cases.case(only(cases)?).map_err(|error| DebuggerError::Unrunnable(error.reason))?;
     let program = std::env::current_exe().map_err(DebuggerError::Program)?;
-    let launcher = Launcher::new(root.to_owned(), environment::of_tests(keeps_lang));
+    let launcher = Launcher::new(root.clone(), environment::of_tests(keeps_lang));
     let name = case.name.to_string();
     let (builtin, reaper) =
         (helper_process::shell_command(&program), helper_process::reaper_command(&program));

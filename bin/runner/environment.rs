@@ -1,6 +1,7 @@
 //! The environment of tests.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 /// The variables whose values are added to those that the tree sets for sanitizers.
 pub const SANITIZER_OPTIONS: [&str; 4] = ["ASAN_OPTIONS", "MSAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS"];
@@ -33,4 +34,41 @@ pub fn of_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {
         env.push(("LANG".into(), "en_US.UTF-8".into()));
     }
     env
+}
+
+/// The variables that tests on peers get: those that affect their output or that of sanitizers, and those of `--env`.
+pub fn of_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
+    let is_sent = |name: &str| {
+        name.starts_with("LC_")
+            || name.ends_with("SAN_OPTIONS")
+            || name.ends_with("_SYMBOLIZER_PATH")
+            || ["LANG", "TZ"].contains(&name)
+            || names.iter().any(|asked| asked == name)
+    };
+    let text =
+        |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
+    let env = of_tests(keeps_lang).into_iter().filter_map(text);
+    let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
+    if !env.iter().any(|(name, _)| name == "LANG") {
+        // A peer has a default, which an empty value replaces.
+        env.push(("LANG".into(), String::new()));
+    }
+    env
+}
+
+/// The environment in the sandbox: what tests on peers get, and where programs and libraries are on this machine.
+pub fn of_sandbox(names: &[String], keeps_lang: bool) -> Vec<(OsString, OsString)> {
+    let names = [names, &["PATH".into(), "LD_LIBRARY_PATH".into()]].concat();
+    let set =
+        of_peers(&names, keeps_lang).into_iter().filter(|(name, value)| name != "LANG" || !value.is_empty());
+    set.map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+/// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.
+pub fn library_path(root: &Path) -> Vec<PathBuf> {
+    let value = std::env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
+    if value.is_empty() {
+        return Vec::new();
+    }
+    std::env::split_paths(&value).map(|dir| root.join(dir)).collect()
 }

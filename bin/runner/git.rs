@@ -1,9 +1,20 @@
 //! Asks git which files were changed.
+//!
+//! A repository's configuration can name commands, and a test may have written it. So git is told to run none, and never
+//! to start another git, which would read another configuration.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
+
+use flotilla_messages::{Exit, ListCommand, ListRunner};
+
+use crate::runner::sandbox::SandboxedCommands;
+use crate::runner::settings::Settings;
+use crate::runner::tree_root::TreeRoot;
 
 /// Lists files that are not tracked, each ended by a NUL.
 const UNTRACKED: [&str; 4] = ["ls-files", "--others", "--exclude-standard", "-z"];
@@ -20,86 +31,197 @@ const OF_ONE_REPOSITORY: [&str; 7] = [
     "GIT_ALTERNATE_OBJECT_DIRECTORIES",
 ];
 
-/// Returns the absolute paths of the files in the repository of `dir` that differ from those of a revision, including
-/// deleted and untracked ones, but not ignored ones.
-///
-/// Below `tests`, submodules are compared with the commit that the revision has of them, and in repositories that are
-/// ignored, such as V8's test262 data, the files with uncommitted changes count. All files of an untracked repository do.
-///
-/// # Errors
-/// Why git cannot tell: in its own words if there are any.
-pub fn changed_files(dir: &Path, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
-    if revision.starts_with('-') {
-        return Err("a revision does not begin with '-'".into());
-    }
-    let named = git(dir, &["rev-parse", "--revs-only", revision])?;
-    if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
-        let hint = "name one revision; the files as they are now are compared with it";
-        return Err(format!("'{revision}' is a range: {hint}"));
-    }
-    let top = git(dir, &["rev-parse", "--show-toplevel"])?;
-    let top = PathBuf::from(OsString::from_vec(top.strip_suffix(b"\n").unwrap_or(&top).to_vec()));
-    let mut changed = differing(&top, revision)?;
-    let Some(tests) = tests.canonicalize().ok().filter(|tests| tests.starts_with(&top)) else {
-        return Ok(changed);
-    };
-    // Not in the whole tree: V8 has dozens of submodules, some of them large.
-    let submodules = git(&top, &diff(true, revision).chain([tests.as_os_str()]).collect::<Vec<_>>())?;
-    for path in paths(&top, &submodules).filter(|path| is_repository(path)) {
-        let Some(commit) = submodule_commit(&top, revision, &path)? else { continue };
-        let files = differing(&path, &commit).or_else(|reason| {
-            let shown = path.display();
-            notice!("runner: warning: only uncommitted changes are known of {shown}: {reason}");
-            differing(&path, "HEAD")
-        });
-        changed.extend(files?);
-    }
-    let ignored = git(&tests, &[&UNTRACKED[..], &["--ignored", "--directory"]].concat())?;
-    for path in paths(&tests, &ignored).filter(|path| is_repository(path)) {
-        changed.extend(differing(&path, "HEAD")?);
-    }
-    Ok(changed)
+/// The options that keep git from running a repository's commands, apart from its filters.
+const NO_COMMANDS: [&str; 5] =
+    ["--no-optional-locks", "-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null"];
+/// The time that a command has in the sandbox.
+const SANDBOX_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Runs git for a tree.
+pub struct Git<'a> {
+    root: &'a TreeRoot,
+    settings: &'a Settings,
 }
 
-/// Returns the files of the repository whose top is `top` that differ from those of a revision, with those of untracked
-/// repositories within it, but not of submodules.
-fn differing(top: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
-    let tracked = git(top, &diff(false, revision).collect::<Vec<_>>())?;
-    let mut files: Vec<PathBuf> = paths(top, &tracked).collect();
-    for path in paths(top, &git(top, &UNTRACKED)?) {
-        if is_repository(&path) {
-            let all = git(&path, &[&UNTRACKED[..], &["--cached"]].concat())?;
-            files.extend(paths(&path, &all));
-        } else {
-            files.push(path);
+impl<'a> Git<'a> {
+    /// With `--sandbox`, git reads the tree's files in the sandbox.
+    pub fn new(root: &'a TreeRoot, settings: &'a Settings) -> Self {
+        Self { root, settings }
+    }
+
+    /// Returns the absolute paths of the files in the tree's repository that differ from those of a revision, including
+    /// deleted and untracked ones, but not ignored ones.
+    ///
+    /// Below `tests`, submodules are compared with the commit that the revision has of them, and in repositories that are
+    /// ignored, such as V8's test262 data, the files with uncommitted changes count. All files of an untracked repository
+    /// do.
+    ///
+    /// # Errors
+    /// Why git cannot tell: in its own words if there are any.
+    pub fn changed_files(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+        if revision.starts_with('-') {
+            return Err("a revision does not begin with '-'".into());
         }
+        let mut session = GitSession { sandbox: None };
+        let top = session.path(self.root, "--show-toplevel")?;
+        if self.settings.sandbox {
+            let mut sandbox = SandboxedCommands::new(self.root, self.settings);
+            // The tree may be a part of a repository, or a worktree.
+            let above = Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
+            let whole = above.into_iter().chain([session.path(self.root, "--git-common-dir")?]);
+            sandbox.readable = whole.filter(|path| !path.starts_with(self.root)).collect();
+            self.root.announce(&sandbox.readable);
+            session.sandbox = Some(sandbox);
+        }
+        let named = session.run(self.root, &["rev-parse", "--revs-only", revision])?;
+        if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
+            let hint = "name one revision; the files as they are now are compared with it";
+            return Err(format!("'{revision}' is a range: {hint}"));
+        }
+        let mut changed = session.differing(&top, revision)?;
+        // Not in the whole tree: V8 has dozens of submodules, some of them large.
+        if let Some(tests) = tests.canonicalize().ok().filter(|tests| tests.starts_with(&top)) {
+            changed.extend(session.differing_in_others(&tests, revision)?);
+        }
+        Ok(changed)
     }
-    Ok(files)
 }
 
-/// Returns the words that list what differs from a revision, up to the paths.
-fn diff(with_submodules: bool, revision: &str) -> impl Iterator<Item = &OsStr> {
-    let submodules = if with_submodules { "--ignore-submodules=none" } else { "--ignore-submodules=all" };
-    ["diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", submodules, revision, "--"]
-        .into_iter()
-        .map(OsStr::new)
+/// Where git runs.
+struct GitSession {
+    sandbox: Option<SandboxedCommands>,
+}
+
+impl GitSession {
+    /// Returns the files of the repository whose top is `top` that differ from those of a revision, with those of untracked
+    /// repositories within it, but not of submodules.
+    fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+        let diff = ["diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--ignore-submodules=all"];
+        let tracked =
+            self.run_with(top, &[&diff[..], &[revision, "--"]].concat(), self.without_filters(top)?)?;
+        let mut files: Vec<PathBuf> = paths(top, &tracked).collect();
+        for path in paths(top, &self.run(top, &UNTRACKED)?) {
+            if is_repository(&path) {
+                let all = self.run(&path, &[&UNTRACKED[..], &["--cached"]].concat())?;
+                files.extend(paths(&path, &all));
+            } else {
+                files.push(path);
+            }
+        }
+        Ok(files)
+    }
+
+    /// Returns the changed files of the submodules and the ignored repositories below `tests`.
+    fn differing_in_others(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+        let mut changed = Vec::new();
+        for entry in self.run(tests, &["ls-tree", "-r", "-d", "-z", revision])?.split(|byte| *byte == 0) {
+            // `160000 commit ID<tab>PATH`
+            let Some(entry) = entry.strip_prefix(b"160000 commit ") else { continue };
+            let mut parts = entry.splitn(2, |byte| *byte == b'\t');
+            let Some((commit, name)) = parts.next().zip(parts.next()) else { continue };
+            let path = tests.join(OsStr::from_bytes(name));
+            if !is_repository(&path) {
+                continue;
+            }
+            let files = self.differing(&path, &String::from_utf8_lossy(commit)).or_else(|reason| {
+                let shown = path.display();
+                notice!("runner: warning: only uncommitted changes are known of {shown}: {reason}");
+                self.differing(&path, "HEAD")
+            });
+            changed.extend(files?);
+        }
+        let ignored = self.run(tests, &[&UNTRACKED[..], &["--ignored", "--directory"]].concat())?;
+        for path in paths(tests, &ignored).filter(|path| is_repository(path)) {
+            changed.extend(self.differing(&path, "HEAD")?);
+        }
+        Ok(changed)
+    }
+
+    /// Returns the variables that switch off the filters of a repository's own configuration. git runs them to compare a
+    /// file whose times have changed; without them, such a file may count as changed.
+    fn without_filters(&self, top: &Path) -> Result<BTreeMap<String, String>, String> {
+        let listed = self.run(top, &["config", "--list", "--name-only", "--show-scope", "-z"])?;
+        let words: Vec<&[u8]> = listed.split(|byte| *byte == 0).collect();
+        let mut env = BTreeMap::new();
+        let mut count = 0;
+        for pair in words.chunks_exact(2) {
+            if !pair[1].starts_with(b"filter.") || matches!(pair[0], b"global" | b"system") {
+                continue;
+            }
+            let key = std::str::from_utf8(pair[1]).map_err(|_| "git: the name of a filter is not UTF-8")?;
+            env.insert(format!("GIT_CONFIG_KEY_{count}"), key.to_owned());
+            env.insert(format!("GIT_CONFIG_VALUE_{count}"), String::new());
+            count += 1;
+        }
+        if count > 0 {
+            env.insert("GIT_CONFIG_COUNT".into(), count.to_string());
+        }
+        Ok(env)
+    }
+
+    /// Returns the path that an option of `rev-parse` prints.
+    fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, String> {
+        let line = self.run(dir, &["rev-parse", option])?;
+        let path = dir.join(OsString::from_vec(line.strip_suffix(b"\n").unwrap_or(&line).to_vec()));
+        Ok(path.canonicalize().unwrap_or(path))
+    }
+
+    fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, String> {
+        self.run_with(dir, words, BTreeMap::new())
+    }
+
+    /// Runs git in a directory, with more variables, and returns what it prints.
+    fn run_with(
+        &self,
+        dir: &Path,
+        words: &[&str],
+        mut env: BTreeMap<String, String>,
+    ) -> Result<Vec<u8>, String> {
+        // A partial clone would fetch what it lacks, by a command that its configuration names.
+        env.insert("GIT_ALLOW_PROTOCOL".into(), String::new());
+        let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
+        argv.extend(named_repository(dir).into_iter().flatten());
+        argv.extend(NO_COMMANDS.iter().chain(words).map(OsString::from));
+        let unset_env = OF_ONE_REPOSITORY.map(String::from).to_vec();
+        let command = ListCommand { argv, env, unset_env, timeout: SANDBOX_TIMEOUT, max_output: 1 << 28 };
+        let ran = match &self.sandbox {
+            Some(sandbox) => sandbox
+                .run(&command)
+                .map(|it| (it.exit == Exit::Code(0) && !it.too_long, it.stdout, it.stderr)),
+            None => run_here(&command).map_err(|error| error.to_string()),
+        };
+        let (has_succeeded, stdout, stderr) = ran.map_err(|error| format!("cannot run git: {error}"))?;
+        if has_succeeded {
+            return Ok(stdout);
+        }
+        let said = String::from_utf8_lossy(&stderr);
+        let first = said.lines().next().unwrap_or("it failed without a message");
+        Err(format!("git: {}", first.trim_start_matches("fatal: ")))
+    }
+}
+
+/// Returns whether the command succeeded, with its standard output and standard error.
+fn run_here(command: &ListCommand) -> std::io::Result<(bool, Vec<u8>, Vec<u8>)> {
+    let mut git = Command::new("git");
+    for variable in &command.unset_env {
+        git.env_remove(variable);
+    }
+    let output = git.args(command.argv.iter().skip(1)).envs(&command.env).output()?;
+    Ok((output.status.success(), output.stdout, output.stderr))
+}
+
+/// Returns the options that lead to the repository of `dir`, if only variables do. The hook of a bare repository may name
+/// a working directory, which then has no `.git`.
+fn named_repository(dir: &Path) -> Option<[OsString; 4]> {
+    let named = |variable| Path::new(&std::env::var_os(variable)?).canonicalize().ok();
+    let (repository, top) = (named("GIT_DIR")?, named("GIT_WORK_TREE")?);
+    let is_its_own =
+        dir.starts_with(&top) && !dir.ancestors().take_while(|part| *part != top).any(is_repository);
+    is_its_own.then(|| ["--git-dir".into(), repository.into(), "--work-tree".into(), top.into()])
 }
 
 fn is_repository(path: &Path) -> bool {
     path.join(".git").exists()
-}
-
-/// Returns the commit that a revision has of a submodule, if it has this submodule.
-fn submodule_commit(top: &Path, revision: &str, path: &Path) -> Result<Option<String>, String> {
-    let relative = path.strip_prefix(top).unwrap_or(path);
-    let mut spec = OsString::from(":(literal)");
-    spec.push(relative);
-    let words = ["ls-tree", revision, "--"].map(OsString::from).into_iter().chain([spec]);
-    let entry = git(top, &words.collect::<Vec<_>>())?;
-    // `160000 commit ID<tab>PATH`
-    let mut words = entry.split(u8::is_ascii_whitespace);
-    let commit = words.nth(1).filter(|kind| *kind == b"commit").and_then(|_| words.next());
-    Ok(commit.map(|commit| String::from_utf8_lossy(commit).into_owned()))
 }
 
 /// Returns the paths in a list of names that are each ended by a NUL.
@@ -107,29 +229,4 @@ fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 
     let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty());
     // The name of a directory ends in a slash.
     names.map(|name| dir.join(OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name))))
-}
-
-/// Runs git in a directory and returns what it prints.
-fn git(dir: &Path, words: &[impl AsRef<OsStr>]) -> Result<Vec<u8>, String> {
-    let mut command = Command::new("git");
-    for variable in OF_ONE_REPOSITORY {
-        command.env_remove(variable);
-    }
-    // The hook of a bare repository may name a working directory, which then has no `.git`.
-    let named = |variable| std::path::absolute(std::env::var_os(variable)?).ok();
-    if let Some((repository, top)) = named("GIT_DIR").zip(named("GIT_WORK_TREE"))
-        && let Ok(top) = top.canonicalize()
-        && dir.starts_with(&top)
-        && !dir.ancestors().take_while(|part| *part != top).any(is_repository)
-    {
-        command.env("GIT_DIR", repository).env("GIT_WORK_TREE", top);
-    }
-    let run = command.arg("-C").arg(dir).args(words).output();
-    let output = run.map_err(|error| format!("cannot run git: {error}"))?;
-    if output.status.success() {
-        return Ok(output.stdout);
-    }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let first = said.lines().next().unwrap_or("it failed without a message");
-    Err(format!("git: {}", first.trim_start_matches("fatal: ")))
 }

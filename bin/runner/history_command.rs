@@ -147,6 +147,7 @@ fn show(HistoryCommand { what, json, n, mut run }: HistoryCommand) -> Result<(),
     let chooses = chooses(&run);
     let root = opening::root(run.root.as_deref(), run.settings.test_root.is_some())?;
     let settings = app::settings(&mut run, &root)?;
+    let root = opening::tree_root(&root, &run, &settings)?;
     // Opened without tests: the requested ones may no longer be in the tree.
     let options =
         Options { build_with: run.made.variables(), ..opening::options(&root, &settings, Vec::new()) };

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use flotilla_actors::Reporter;
 use flotilla_messages::{Event, EventKind, Omission, SkippedTest, shell_words};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Unmatched};
 
 use crate::report::Console;
@@ -16,7 +17,7 @@ use crate::runner::error::AppError;
 use crate::runner::settings::{OnMissing, Settings};
 
 /// `--download-data`: prints how to fetch the data that suites lack.
-pub fn report_missing_data(root: &Path, settings: &Settings) {
+pub fn report_missing_data(root: &ReadRoot, settings: &Settings) {
     let lacking = data::missing(root, &test_root(root, settings), |_| true);
     for data in &lacking {
         notice!("runner: {}", data.line);
@@ -32,7 +33,7 @@ pub fn test_root(root: &Path, settings: &Settings) -> PathBuf {
 }
 
 /// The data that the selected suites lack.
-pub fn lacking_data(tree: &Products, root: &Path, settings: &Settings) -> Vec<data::Lacking> {
+pub fn lacking_data(tree: &Products, root: &ReadRoot, settings: &Settings) -> Vec<data::Lacking> {
     data::missing(root, &test_root(root, settings), |suite| tree.may_lack_data(suite))
 }
 

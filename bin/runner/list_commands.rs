@@ -1,6 +1,5 @@
 //! Commands that list tests, when the user only looks at a tree and may not expect anything to run.
 
-use flotilla_actors::execution::listing::ListProcesses;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, shell_words};
 
@@ -8,7 +7,7 @@ use flotilla_messages::{ListCommand, ListOutput, ListRunner, shell_words};
 #[derive(Debug)]
 pub struct ListCommands {
     /// What runs them.
-    pub processes: ListProcesses,
+    pub processes: Box<dyn ListRunner>,
     /// Whether each is printed before it runs.
     pub announced: bool,
     /// Whether none may run.

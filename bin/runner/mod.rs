@@ -54,6 +54,7 @@ mod test262;
 mod test_id;
 mod test_list;
 mod tree_config;
+mod tree_root;
 mod unstarted;
 mod verify;
 mod warm_watch;

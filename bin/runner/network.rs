@@ -15,6 +15,7 @@ use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession, P
 use flotilla_actors::run::history::DurationEstimates;
 use flotilla_actors::run::scheduler::INFRA_RETRIES;
 use flotilla_actors::trust::identity::{Home, Identity};
+use flotilla_roots::ReadRoot;
 
 use flotilla_actors::run::PeersOptions;
 use flotilla_actors::run::proxy::{PeerNames, Reach, Target};
@@ -31,8 +32,10 @@ use tokio::task::JoinHandle;
 use crate::host;
 use crate::runner::directories::cache_directory;
 use crate::runner::elsewhere::{Executors, credentials};
+use crate::runner::environment::{self, library_path};
 use crate::runner::jobs::affordable_peers;
 use crate::runner::settings::Settings;
+use crate::runner::tree_root::TreeRoot;
 
 /// How long the daemon may take to answer; tests then start without it.
 const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
@@ -91,7 +94,7 @@ pub struct Request<'a> {
     /// The builds under test, with their tests.
     pub tree: &'a Products,
     /// The tree's root.
-    pub root: &'a Path,
+    pub root: &'a TreeRoot,
     /// The number of tests that run at a time on this machine.
     pub jobs: usize,
     /// Whether the run writes expected files: then only what tests print on this machine counts.
@@ -263,6 +266,7 @@ impl Network {
         let settings = request.settings;
         let inputs = request.tree.inputs().map_err(|bound| bound.to_string())?;
         let (engine, libraries) = engine(request.root, &inputs)?;
+        let selection = selection(request.root, inputs, libraries, settings)?;
         let Executors { targets, launch, gateway } = &request.executors;
         found.targets.splice(..0, targets.iter().cloned());
         // A worker has three pipes instead of a socket.
@@ -283,9 +287,9 @@ impl Network {
             trusted: found.trusted,
             after: after.map(|seconds| Duration::from_secs(seconds.into())),
             engine,
-            inputs: selection(request.root, inputs, libraries, settings),
+            inputs: selection,
             cache: found.cache,
-            env: variables(&settings.env, request.tree.keeps_lang()),
+            env: environment::of_peers(&settings.env, request.tree.keeps_lang()),
             timeout: Duration::from_secs(settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into()),
             infra_retries: settings.infra_retries.unwrap_or(INFRA_RETRIES),
             infra_wait: Duration::from_secs(settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into()),
@@ -445,51 +449,40 @@ fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String>
     Ok((Engine::Native(native), libraries))
 }
 
-/// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.
-pub fn library_path(root: &Path) -> Vec<PathBuf> {
-    let value = std::env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
-    if value.is_empty() {
-        return Vec::new();
+/// What peers are sent. Prints what of it is outside the tree.
+fn selection(
+    root: &TreeRoot,
+    mut inputs: Inputs,
+    libraries: Vec<Placed>,
+    settings: &Settings,
+) -> Result<Selection, String> {
+    // What is outside has no place in the tree: naming it only allows the tree to use it.
+    let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
+    inputs.chosen.extend(settings.inputs.iter().filter(is_inside).cloned());
+    let sources: Vec<PathBuf> = libraries.iter().map(|library| library.source.clone()).collect();
+    let granted = root.grants(&inputs, &sources).map_err(|error| error.to_string())?;
+    if !root.is_confined() {
+        // One that allows nothing was meant to be sent. The scan says why that is not possible.
+        let is_used = |path: &Path| {
+            root.join(path).canonicalize().is_ok_and(|real| granted.iter().any(|one| one.starts_with(&real)))
+        };
+        inputs
+            .chosen
+            .extend(settings.inputs.iter().filter(|path| !is_inside(path) && !is_used(path)).cloned());
     }
-    std::env::split_paths(&value).map(|dir| root.join(dir)).collect()
-}
-
-fn selection(root: &Path, inputs: Inputs, libraries: Vec<Placed>, settings: &Settings) -> Selection {
+    root.announce(&granted);
     let engine = |place: PathBuf| Placed { source: root.join(&place), place };
     let outside = |Outside { source, place }| Placed { source, place };
-    Selection {
-        root: root.to_owned(),
-        chosen: inputs.chosen.into_iter().chain(settings.inputs.iter().cloned()).collect(),
-        withheld: credentials(settings.remote.as_ref(), root),
-        placed: inputs
-            .engines
+    let engines = inputs.engines.into_iter().map(engine).chain(inputs.outside.into_iter().map(outside));
+    Ok(Selection {
+        root: ReadRoot::confined(root, granted).map_err(|error| format!("cannot open the tree: {error}"))?,
+        chosen: inputs.chosen,
+        withheld: credentials(settings.remote.as_ref(), root)
             .into_iter()
-            .map(engine)
-            .chain(inputs.outside.into_iter().map(outside))
-            .chain(libraries)
+            .chain(root.home().map(Into::into))
             .collect(),
-    }
-}
-
-/// The variables that tests on peers get: those that affect their output or that of sanitizers, and those of `--env`.
-fn variables(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
-    let is_sent = |name: &str| {
-        name.starts_with("LC_")
-            || name.ends_with("SAN_OPTIONS")
-            || name.ends_with("_SYMBOLIZER_PATH")
-            || ["LANG", "TZ"].contains(&name)
-            || names.iter().any(|asked| asked == name)
-    };
-    let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
-        Some((name.into_string().ok()?, value.into_string().ok()?))
-    };
-    let env = crate::runner::environment::of_tests(keeps_lang).into_iter().filter_map(text);
-    let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
-    if !env.iter().any(|(name, _)| name == "LANG") {
-        // A peer has a default, which an empty value replaces.
-        env.push(("LANG".into(), String::new()));
-    }
-    env
+        placed: engines.chain(libraries).collect(),
+    })
 }
 
 fn other_identity(home: &Home, error: &ConnectError) -> String {

@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flotilla_actors::execution::marker::RunId;
 use flotilla_actors::execution::preparation::check_isolation;
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, is_node};
 
+use crate::report::refuse_links;
 use crate::runner::settings::{OnFlaky, Progress, Settings};
 
 options! {
@@ -168,11 +170,12 @@ pub fn options(settings: &Settings, root: &Path) -> NodeOptions {
 ///
 /// # Errors
 /// [`NodeError::TempDir`]
-pub fn prepare_temp_dir(settings: &mut Settings, root: &Path) -> Result<(), NodeError> {
+pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), NodeError> {
     let Some(path) = settings.temp_dir.clone().or_else(|| is_node(root).then(std::env::temp_dir)) else {
         return Ok(());
     };
     let check = || {
+        refuse_links(root, &path)?;
         std::fs::create_dir_all(&path)?;
         // Permissions do not tell: root has them all, even in /proc.
         let trial = path.join(format!("flotilla-trial-{}", RunId::random()));

@@ -9,6 +9,7 @@ use std::time::Duration;
 use flotilla_actors::execution::listing::ListProcesses;
 use flotilla_actors::execution::process::Launcher;
 use flotilla_messages::{ListRunner, with_bytes_shown};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{
     Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard, Shell, Tree,
 };
@@ -24,7 +25,9 @@ use crate::runner::history;
 use crate::runner::list_commands::ListCommands;
 use crate::runner::node;
 use crate::runner::owners;
+use crate::runner::sandbox::SandboxedCommands;
 use crate::runner::settings::{self, Settings};
+use crate::runner::tree_root::TreeRoot;
 
 /// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -47,6 +50,12 @@ pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppErro
     path.canonicalize().map_err(|source| AppError::Root { path, source })
 }
 
+/// Opens the root with the rule that the command line and the settings ask for.
+pub fn tree_root(path: &Path, cli: &Cli, settings: &Settings) -> Result<TreeRoot, AppError> {
+    TreeRoot::new(path, settings, cli.untrusted_tree, cli.home.clone())
+        .map_err(|source| AppError::Root { path: path.to_owned(), source })
+}
+
 /// Returns an option for which `--warm` is ignored, since a warm pass may be wrong: it would hide a known failure, or be
 /// written to a file that others rely on.
 pub fn needs_cold_verdicts(cli: &Cli, settings: &Settings) -> Option<&'static str> {
@@ -62,13 +71,13 @@ pub fn needs_cold_verdicts(cli: &Cli, settings: &Settings) -> Option<&'static st
 ///
 /// # Errors
 /// An invalid shard, or a coverage directory that does not exist.
-pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Options, AppError> {
+pub fn options_of_run(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Result<Options, AppError> {
     let options = options(root, settings, texts("TESTS", &cli.tests)?);
     let by_module = cli.test262.conformance.is_some();
     Ok(Options {
         node: NodeOptions { skip_tests: cli.node.skip_tests(), by_module, ..options.node.clone() },
         listings: listings(cli, settings, root),
-        untrusted: cli.untrusted_tree,
+        untrusted: cli.untrusted_tree && !settings.sandbox,
         lists: cli.lists(),
         features: cli.test262.features.clone(),
         warm: cli.test262.warming().filter(|_| needs_cold_verdicts(cli, settings).is_none()),
@@ -88,17 +97,19 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &Path) -> Result<Opt
     })
 }
 
-/// How commands that list tests are run: in the environment of tests, with a reaper.
-fn listings(cli: &Cli, settings: &Settings, root: &Path) -> Listings {
-    let launcher = Launcher::new(root.to_owned(), environment::of_tests(true));
-    // Without it, a warning says what may happen.
-    let reaper = std::env::current_exe().map(|program| reaper_command(&program)).unwrap_or_default();
-    let commands = ListCommands {
-        processes: ListProcesses::new(launcher, reaper),
-        // They would run outside the sandbox.
-        announced: settings.sandbox || cli.verbose,
-        refused: (settings.sandbox || cli.lists()) && cli.untrusted_tree,
+/// How commands that list tests are run: in the sandbox, or else in the environment of tests and with a reaper.
+fn listings(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Listings {
+    let processes: Box<dyn ListRunner> = if settings.sandbox {
+        Box::new(SandboxedCommands::new(root, settings))
+    } else {
+        let launcher = Launcher::new(ReadRoot::clone(root), environment::of_tests(true));
+        // Without it, a warning says what may happen.
+        let reaper = std::env::current_exe().map(|program| reaper_command(&program)).unwrap_or_default();
+        Box::new(ListProcesses::new(launcher, reaper))
     };
+    let runs_no_test = cli.lists() || cli.shows_peers;
+    let refused = cli.untrusted_tree && runs_no_test && !settings.sandbox;
+    let commands = ListCommands { processes, announced: cli.verbose, refused };
     let runner = Some(Arc::new(commands) as Arc<dyn ListRunner>);
     let seconds = settings.list_timeout.map(|seconds| Duration::from_secs(seconds.into()));
     let default = if cli.verifies { VERIFY_TIMEOUT } else { Listings::default().timeout };
@@ -119,14 +130,14 @@ pub fn texts(option: &'static str, words: &[OsString]) -> Result<Vec<String>, Ap
 }
 
 /// The options of the tree that follow from the settings alone, for a run or for another command.
-pub fn options(root: &Path, settings: &Settings, tests: Vec<String>) -> Options {
+pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Options {
     let filter = |filter: Option<settings::Filter>| match filter {
         None | Some(settings::Filter::DontCare) => Filter::DontCare,
         Some(settings::Filter::Run) => Filter::Run,
         Some(settings::Filter::Skip) => Filter::Skip,
     };
     Options {
-        root: root.to_owned(),
+        root: root.clone(),
         test_root: settings.test_root.clone(),
         outdir: settings.outdir.clone().unwrap_or_else(|| "out".into()),
         arch: settings.arch.clone(),
@@ -205,7 +216,7 @@ pub fn describe(choices: &[Choice], options: &Options) -> Result<Vec<Description
 pub fn history_file(
     builds: &builds::Builds,
     settings: &Settings,
-    root: &Path,
+    root: &ReadRoot,
 ) -> Result<Option<PathBuf>, AppError> {
     let descriptions = describe(&builds.choose(settings, root)?, &options(root, settings, Vec::new()))?;
     Ok(history::place(&descriptions, root))

@@ -8,6 +8,7 @@ use actix_rt::signal::unix::{SignalKind, signal};
 use flotilla_actors::Reporter;
 use flotilla_actors::run::TypedKeys;
 use flotilla_messages::Cases;
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 
 use crate::report::{
@@ -109,7 +110,7 @@ pub fn of_logs(
 pub fn of_test262(
     settings: &Settings,
     tree: &Arc<Products>,
-    root: &Path,
+    root: &ReadRoot,
     file: Option<&Path>,
     files: &mut ReportFiles,
 ) -> Result<Option<Box<dyn Reporter>>, ReportError> {
@@ -125,9 +126,9 @@ pub fn of_test262(
 }
 
 /// The features that are only proposed, in the checkout of test262 at `root`.
-pub fn proposed_features(root: &Path) -> Vec<String> {
+pub fn proposed_features(root: &ReadRoot) -> Vec<String> {
     // Without this file, all unknown features count as newer ones.
-    let features = std::fs::read_to_string(root.join("features.txt")).unwrap_or_default();
+    let features = root.text("features.txt").unwrap_or_default();
     proposed(&features)
 }
 
@@ -218,7 +219,7 @@ pub fn of_github(
     files: &ReportFiles,
 ) -> Option<Box<dyn Reporter>> {
     let asked = (settings.progress == Some(Progress::Actions))
-        .then(|| GithubStep { summary: None, workspace: Some(context.root.clone()) });
+        .then(|| GithubStep { summary: None, workspace: Some(context.root.to_path_buf()) });
     let mut step = GithubStep::current().filter(|_| !settings.no_github).or(asked)?;
     // There may be thousands of rounds.
     step.summary = step.summary.filter(|_| !control.until_fail);
@@ -272,8 +273,8 @@ pub fn of_files(
 
 /// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
 /// stays, and the run says why when it opens its reports.
-pub fn discard_old(settings: &Settings, control: &Control, root: &Path) {
-    let mut files = ReportFiles::for_tree(root, settings.sandbox);
+pub fn discard_old(settings: &Settings, control: &Control, root: &ReadRoot) {
+    let mut files = ReportFiles::for_tree(root);
     reserve_list(settings, &mut files);
     let results =
         [&settings.json_test_results, &control.flakiness_results, &settings.logfile, &settings.junitout];
@@ -305,7 +306,9 @@ pub fn of_expectations(
     let Some(path) = &settings.write_expectations else { return Ok(None) };
     let index = known_list(path, settings, &context.root, tree)?;
     let old = match index {
-        Some(_) => OldList::Updated(std::fs::read(path).map_err(|source| ReportError::new(path, source))?),
+        Some(_) => {
+            OldList::Updated(flotilla_roots::read(path).map_err(|source| ReportError::new(path, source))?)
+        }
         None => OldList::replaced(path, context),
     };
     let (tree, cases) = (Arc::clone(tree), Arc::clone(tree));

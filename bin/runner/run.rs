@@ -12,6 +12,7 @@ use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
 use flotilla_actors::run::{WatchOptions, drive};
 use flotilla_actors::{Reporter, RunError, RunOptions, StopSource};
 use flotilla_messages::{Cases, Omission, Program, RunHeader};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{Framework, Products, Shard, has_suite, is_node};
 
 use crate::helper_process;
@@ -20,13 +21,15 @@ use crate::report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Reru
 use crate::runner::control::{ChangingInputs, Control, Flaky};
 use crate::runner::directories::cache_directory;
 use crate::runner::elsewhere::{CacheMode, Executors};
+use crate::runner::environment::{self, library_path};
 use crate::runner::history::{self, History, programs};
 use crate::runner::jobs::{TooFewDescriptors, jobs};
-use crate::runner::network::{Network, NoPeers, Request, library_path};
+use crate::runner::network::{Network, NoPeers, Request};
 use crate::runner::recording::{self, EventLogs, TreeFacts};
 use crate::runner::settings::{Confirm, Settings};
 use crate::runner::signals::SignalWatch;
 use crate::runner::special::Special;
+use crate::runner::tree_root::TreeRoot;
 use crate::runner::warm_watch::WarmWatch;
 use crate::runner::{node, peers, reporters, sandbox};
 
@@ -84,7 +87,7 @@ pub struct Run<'a> {
     /// The tests to run: all of `tree`, or some of them.
     pub cases: Arc<dyn Cases>,
     /// The root of the tree.
-    pub root: &'a Path,
+    pub root: &'a TreeRoot,
     /// The options that `runner.toml` may hold as well.
     pub settings: &'a Settings,
     /// The options for repeated rounds and further reports, which only the command line has.
@@ -149,12 +152,12 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         let request =
             Request { home: run.home.take(), settings, tree, root, jobs, writes_expected, executors };
         let sandbox = match settings.sandbox {
-            true => Some(sandbox::options(&request, &program).await.map_err(Error::Sandbox)?),
+            true => Some(sandbox::options(root, tree, &program).await.map_err(Error::Sandbox)?),
             false => None,
         };
         let mut network = find_peers(request, run.history.as_ref()).await?;
         let mut options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
-        let mut files = ReportFiles::for_tree(root, settings.sandbox);
+        let mut files = ReportFiles::for_tree(root);
         let mut reporters = reporters(&mut run, &context, &mut files)?;
         let store = run.history.as_ref().filter(|_| !settings.no_record).map(History::store);
         let mut recording = run.logs.start(store, &mut files, &|| encoder(&run, &context, jobs))?;
@@ -200,7 +203,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
 pub fn show_peers(
     settings: &Settings,
     tree: &Products,
-    root: &Path,
+    root: &TreeRoot,
     home: Option<PathBuf>,
 ) -> Result<u8, Error> {
     let executors = executors(settings, root, &std::env::current_exe().map_err(Error::Program)?)?;
@@ -273,11 +276,14 @@ fn options(
     let max_heavy = settings.max_heavy_tests.map_or(1, NonZeroUsize::get);
     let max_failures = if tree.limits_failures() { MAX_FAILURES } else { 0 };
     RunOptions {
-        root: run.root.to_owned(),
+        root: ReadRoot::clone(run.root),
         jobs,
         is_empty: !tree.has_tests(),
         builtin: helper_process::shell_command(program),
-        env: crate::runner::environment::of_tests(tree.keeps_lang()),
+        env: match settings.sandbox {
+            true => environment::of_sandbox(&settings.env, tree.keeps_lang()),
+            false => environment::of_tests(tree.keeps_lang()),
+        },
         output_cap: match settings.max_output {
             Some(0) => usize::MAX,
             cap => cap.unwrap_or(RunOptions::OUTPUT_CAP),
@@ -380,7 +386,7 @@ fn context(run: &Run<'_>, program: &Path) -> Context {
     // Its short form is for people: `shell` may be the name of a suite.
     let shell = if has_suite(&root.join("test"), "shell") { "--subcommand=shell" } else { "shell" };
     Context {
-        root: (*root).to_owned(),
+        root: ReadRoot::clone(root),
         builtin: vec![program.into(), shell.into()],
         shows,
         reported,

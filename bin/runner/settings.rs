@@ -180,8 +180,9 @@ options! {
         [harmless] #[arg(long, value_name = "BYTES", help_heading = "Execution")]
         pub max_output: Option<usize>,
 
-        /// Confine the tests on this machine as peers do: they get the tree, the engine, --inputs and the installed
-        /// system, but not your home directory, other processes or the network.
+        /// Confine the tests on this machine, and the commands that list them, as peers do: they get the tree, the
+        /// engine, --inputs and the installed system, but not your home directory, other processes or the network.
+        /// Refuses the settings and links that --untrusted-tree refuses.
         [harmless] #[arg(long, help_heading = "Execution")]
         pub sandbox: bool,
 
@@ -228,7 +229,8 @@ options! {
         [network] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
         pub confirm_failures: Option<Confirm>,
 
-        /// Also send this file or directory to peers. It must be in the tree. Can be repeated.
+        /// Also send this file or directory of the tree to peers. If it is outside, let the tree's links and suites
+        /// lead to it. Can be repeated.
         [secret, append] #[arg(long, value_name = "PATH", help_heading = "Other machines")]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub inputs: Vec<PathBuf>,

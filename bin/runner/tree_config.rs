@@ -18,7 +18,7 @@ const ELSEWHERE: &str = "set it on the command line, in the environment or in ~/
 pub struct TreeRights<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether `--untrusted-tree` was given.
+    /// Whether `--untrusted-tree` or `--sandbox` is set.
     pub untrusted: bool,
     /// Whether the file is the user's and closed to others, which files of a checkout normally are not.
     pub private: bool,
@@ -38,7 +38,8 @@ impl TreeRights<'_> {
             let admitted = match option.class {
                 Class::Path => self.anchor(value),
                 Class::Program | Class::Network | Class::Secret if self.untrusted => {
-                    Err("is refused with --untrusted-tree (--no-config ignores the file)".to_owned())
+                    Err("is refused with --untrusted-tree and --sandbox (--no-config ignores the file)"
+                        .to_owned())
                 }
                 Class::Secret if !self.private => {
                     Err("sends private data to peers, which a tree's file may do only with mode 0600"

@@ -10,6 +10,7 @@ use flotilla_messages::{
     CaseId, Cases, Counts, Entry, Event, EventKind, RunEnd, RunStats, StopReason, Summary, TestCase,
     Unrunnable,
 };
+use flotilla_roots::ReadRoot;
 use flotilla_suites::Repeats;
 
 use crate::record::{Encoder, LogWriter, RecordStore, RunFacts};
@@ -33,7 +34,7 @@ pub struct Unstarted {
     control: Control,
     builds: Builds,
     conformance: Option<PathBuf>,
-    root: PathBuf,
+    root: ReadRoot,
     logs: EventLogs,
     begun: Instant,
 }
@@ -49,7 +50,7 @@ impl Unstarted {
             control: cli.control.clone(),
             builds: cli.builds.clone(),
             conformance: cli.test262.conformance.clone(),
-            root: std::env::current_dir().unwrap_or_default(),
+            root: std::env::current_dir().unwrap_or_default().into(),
             logs,
             begun: Instant::now(),
         }
@@ -57,13 +58,13 @@ impl Unstarted {
 
     /// Takes the tree into account. Its links are not trusted yet: a file of settings may ask for the sandbox.
     pub fn enter(&mut self, root: &Path) {
-        self.root = root.to_owned();
-        self.settings.sandbox = true;
+        self.root = ReadRoot::confined(root, []).unwrap_or_else(|_| root.into());
     }
 
     /// Takes all settings into account.
-    pub fn configure(&mut self, settings: &Settings) {
+    pub fn configure(&mut self, settings: &Settings, root: &ReadRoot) {
         self.settings = settings.clone();
+        self.root = root.clone();
     }
 
     /// Where the event log goes.
@@ -140,7 +141,7 @@ impl Unstarted {
             framework: "",
         };
         let cases: Arc<dyn Cases> = Arc::new(NoCases);
-        let mut files = ReportFiles::for_tree(&self.root, self.settings.sandbox);
+        let mut files = ReportFiles::for_tree(&self.root);
         reporters::reserve_list(&self.settings, &mut files);
         let mut opened = reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files);
         if let Some(path) = &self.conformance {

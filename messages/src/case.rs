@@ -167,6 +167,37 @@ impl SetupCommand {
 }
 
 impl TestCase {
+    /// Creates a test that runs a program without arguments, and passes with exit code 0.
+    pub fn new(name: TestName, program: Program, timeout: Duration) -> Self {
+        Self {
+            id: name.path(),
+            name,
+            prefix: Vec::new(),
+            program,
+            args: Vec::new(),
+            env: BTreeMap::new(),
+            unset_env: Vec::new(),
+            timeout,
+            term_grace: None,
+            judge: Judge::ExitCode,
+            recipe: None,
+            expected_file: None,
+            expectation: Expectation::pass(),
+            slow: false,
+            heavy: false,
+            group: None,
+            retries: None,
+            serial: false,
+            marked_flaky: None,
+            warm: None,
+            process: None,
+            setup: None,
+            relative_paths: false,
+            variant_flags: Vec::new(),
+            random_seed: None,
+        }
+    }
+
     /// The command words on a machine with this root. `builtin` is that machine's built-in shell command, and
     /// `compiled` the path of the file made by [`recipe`](Self::recipe), if there is one.
     pub fn argv(&self, root: &Path, builtin: &[OsString], compiled: Option<&Path>) -> Vec<OsString> {

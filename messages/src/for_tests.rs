@@ -1,14 +1,11 @@
 //! What the tests of several crates share; there with the feature `for-tests` only, which no program turns on.
 
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::{
-    Arg, Exit, Expectation, Judge, ListCommand, ListOutput, ListRunner, Program, TestCase, TestName,
-};
+use crate::{Arg, Exit, ListCommand, ListOutput, ListRunner, Program, TestCase, TestName};
 
 /// The environment variable that turns tests that cannot run here into failures. `.ci/full` sets it.
 pub const NO_SKIPS: &str = "FLOTILLA_NO_SKIPS";
@@ -19,33 +16,7 @@ impl TestCase {
     pub fn for_tests(name: &str) -> Self {
         let args = vec![Arg::Path(format!("test/{name}.js"))];
         let name = TestName { suite: "s".into(), name: name.into(), variant: "default".into(), detail: None };
-        Self {
-            id: name.path(),
-            name,
-            prefix: Vec::new(),
-            program: Program::Builtin,
-            args,
-            env: BTreeMap::new(),
-            unset_env: Vec::new(),
-            timeout: Duration::from_secs(60),
-            term_grace: None,
-            judge: Judge::ExitCode,
-            recipe: None,
-            expected_file: None,
-            expectation: Expectation::pass(),
-            slow: false,
-            heavy: false,
-            group: None,
-            retries: None,
-            serial: false,
-            marked_flaky: None,
-            warm: None,
-            process: None,
-            setup: None,
-            relative_paths: false,
-            variant_flags: Vec::new(),
-            random_seed: None,
-        }
+        Self { args, ..Self::new(name, Program::Builtin, Duration::from_secs(60)) }
     }
 }
 

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::time::Duration;
 
-use crate::outcome::Exit;
+use crate::outcome::{Exit, Output};
 
 /// A command that prints the names of tests.
 #[derive(Clone, Debug)]
@@ -36,6 +36,18 @@ pub struct ListOutput {
     pub stdout: Vec<u8>,
     /// Standard error.
     pub stderr: Vec<u8>,
+}
+
+impl From<Output> for ListOutput {
+    fn from(output: Output) -> Self {
+        Self {
+            exit: output.exit,
+            timed_out: output.timed_out,
+            too_long: output.stdout.cut() > 0 || output.stderr.cut() > 0,
+            stdout: output.stdout.bytes,
+            stderr: output.stderr.bytes,
+        }
+    }
 }
 
 /// Runs commands that list tests.

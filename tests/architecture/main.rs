@@ -212,7 +212,7 @@ fn files_and_functions_stay_short() {
     let (of_file, of_function) = LONGEST;
     let mut longer = Vec::new();
     let mut seen = 0;
-    for dir in ["messages", "suites", "actors", "bin", "tests", "fuzz/fuzz_targets"] {
+    for dir in ["messages", "roots", "suites", "actors", "bin", "tests", "fuzz/fuzz_targets"] {
         for file in sources(&root.join(dir)) {
             let text = fs::read_to_string(&file).unwrap();
             let lines = text.lines().count();

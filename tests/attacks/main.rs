@@ -17,6 +17,7 @@ mod escapes;
 mod guest;
 mod keys;
 mod limits;
+mod links;
 #[path = "../machine/mod.rs"]
 mod machine;
 mod neighbours;
@@ -26,3 +27,4 @@ mod ports;
 mod sandbox;
 #[path = "../support/mod.rs"]
 mod support;
+mod trees;

@@ -313,12 +313,10 @@ fn names_of_tests_cannot_control_the_terminal() {
 
 #[test]
 fn a_tree_cannot_get_around_the_sandbox() {
-    let tree = listed_by_command();
-    says(&inside(&tree, &["own", "--sandbox", "--untrusted-tree"]), 5, &["--untrusted-tree refuses"]);
-    assert!(!tree.path("listed").exists());
+    let tree = passing();
     tree.file("config/flotilla/runner.toml", "sandbox = true");
     for (setting, why) in
-        [("sandbox = false", "cannot be used with --sandbox"), ("inputs = ['link']", "would widen")]
+        [("sandbox = false", "cannot be used with --sandbox"), ("inputs = ['link']", "inputs is refused")]
     {
         tree.file("runner.toml", setting);
         set_mode(&tree, "runner.toml", 0o600);

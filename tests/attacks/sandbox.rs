@@ -11,7 +11,7 @@ use crate::support::terminal::Terminal;
 use crate::support::{Fixture, Ran, until};
 
 /// Returns the command that runs a tree in a sandbox. Reports a skipped test if that would not be a full one.
-fn sandboxed(tree: &Fixture) -> Option<Command> {
+pub fn sandboxed(tree: &Fixture) -> Option<Command> {
     let args = ["--sandbox", "--variants=default"];
     let complaint = Fixture::with(&[("empty", "")]).run(&args).stderr();
     if !complaint.is_empty() {

@@ -55,7 +55,7 @@ impl Files {
 
     pub fn tree(&self) -> Tree {
         let chosen = vec!["".into()];
-        let selection = Selection { root: self.root().to_owned(), chosen, ..Selection::default() };
+        let selection = Selection { root: self.root().into(), chosen, ..Selection::default() };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }
 }

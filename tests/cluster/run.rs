@@ -43,7 +43,7 @@ pub fn tree() -> Fixture {
 
 pub fn open(fixture: &Fixture, timeout: u32) -> Arc<Tree> {
     let options = Options {
-        root: fixture.root(),
+        root: fixture.root().into(),
         variants: Some("default".into()),
         random_seed: 42,
         timeout: Some(timeout),
@@ -55,7 +55,7 @@ pub fn open(fixture: &Fixture, timeout: u32) -> Arc<Tree> {
 pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOptions {
     let marker = ("FIXTURE".into(), root.into());
     RunOptions {
-        root: root.to_owned(),
+        root: root.into(),
         jobs,
         builtin: Vec::new(),
         env: vec![("PATH".into(), std::env::var_os("PATH").unwrap()), marker],
@@ -109,7 +109,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         after: Some(Duration::ZERO),
         inputs: Selection {
             withheld: Vec::new(),
-            root: root.clone(),
+            root: root.clone().into(),
             chosen: inputs.chosen,
             placed: inputs.engines.into_iter().map(placed).collect(),
         },

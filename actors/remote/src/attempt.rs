@@ -67,7 +67,7 @@ impl Attempts {
         keep_output: bool,
         watch: &Watch<'_>,
     ) -> Result<RemoteEnding, RemoteError> {
-        let expected = expected_output(&case, self.planner.root());
+        let expected = expected_output(&case, &self.planner.root);
         let spec = match self.planner.test(&case) {
             Ok(spec) => spec,
             Err(reason) => return Ok(RemoteEnding::Failed { outcome: Outcome::Fail, reason }),
@@ -131,7 +131,7 @@ impl Attempts {
         let evidence = RunEvidence {
             case,
             expected,
-            root: self.planner.root(),
+            root: &self.planner.root,
             compiled: Some(&compiled),
             client: None,
             cap,

@@ -84,6 +84,7 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
             "the engine is for {engine}, but this runner's wrapper is for {own}"
         )));
     }
+    let root = tree.on_disk.clone();
     let prepare = async {
         let server = Server::connect(&settings).await?;
         let _ = events.send(GatewayEvent::Up { slots: settings.jobs.get().into() });
@@ -94,7 +95,7 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         actions = prepare => actions?,
         () = until_done(&mut orders) => return Ok(()),
     };
-    let attempts = Attempts::new(actions, Planner::new(packet, &settings.builtin));
+    let attempts = Attempts::new(actions, Planner::new(packet, root, &settings.builtin));
     let is_taken = Cell::new(false);
     let taken = || is_taken.set(true);
     let probed =

@@ -9,6 +9,7 @@ use flotilla_actors::execution::pool::{COMPILED_NAME, ClientPaths, read_tree_fil
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::{Program, Streams, Supplied, TestCase};
+use flotilla_roots::ReadRoot;
 use flotilla_wrapper::{MADE, Plan, ROOT, Report, Step, StepStreams, TEST_DIR, TMP};
 
 use crate::action::{ActionSpec, SHELL, TREE};
@@ -16,6 +17,8 @@ use crate::action::{ActionSpec, SHELL, TREE};
 /// What all actions of a job share.
 pub struct Planner {
     pub packet: WorkPacket,
+    /// The root of the tree on this machine.
+    pub root: ReadRoot,
     /// The root of the tree, as plans name it.
     tree: PathBuf,
     /// The command of the built-in shell there.
@@ -29,7 +32,7 @@ fn text(word: impl Into<OsString>) -> String {
 
 impl Planner {
     /// `builtin` is the command of the built-in shell on this machine.
-    pub fn new(packet: WorkPacket, builtin: &[OsString]) -> Self {
+    pub fn new(packet: WorkPacket, root: ReadRoot, builtin: &[OsString]) -> Self {
         let tree = Path::new(ROOT).join(TREE);
         let libraries = match &packet.engine {
             Engine::Native(native) if !native.libraries.is_empty() => {
@@ -41,12 +44,7 @@ impl Planner {
         let env = env.into_iter().map(|(name, value)| (text(name), text(value))).collect();
         let builtin =
             [Path::new(ROOT).join(SHELL).into()].into_iter().chain(builtin.iter().skip(1).cloned()).collect();
-        Self { packet, tree, builtin, env }
-    }
-
-    /// Returns the root of the tree on this machine.
-    pub fn root(&self) -> &Path {
-        Path::new(&self.packet.client_root)
+        Self { packet, root, tree, builtin, env }
     }
 
     /// Returns the commands that show whether the engines run there at all, each with whether it is the built-in shell.
@@ -74,9 +72,9 @@ impl Planner {
         let (mut made, mut links) = (BTreeMap::new(), Vec::new());
         if let Some(recipe) = &case.recipe {
             let here = |path: &Path| {
-                path.strip_prefix(&self.tree).map_or_else(|_| path.into(), |it| self.root().join(it))
+                path.strip_prefix(&self.tree).map_or_else(|_| path.into(), |it| self.root.join(it))
             };
-            let assembled = recipe.assemble(&self.tree, |path| read_tree_file(&here(path)));
+            let assembled = recipe.assemble(&self.tree, |path| read_tree_file(&self.root, &here(path)));
             let assembled = assembled.map_err(|error| {
                 format!(
                     "cannot assemble the test: cannot read {}: {}",

@@ -62,7 +62,8 @@ impl Site {
     /// Runs a job with one test. Returns its ending, or why the gateway has failed.
     async fn run(&mut self, case: TestCase) -> Result<RemoteEnding, String> {
         let root = self.root.path().to_owned();
-        let selection = Selection { root: root.clone(), chosen: vec!["t".into()], ..Selection::default() };
+        let selection =
+            Selection { root: root.clone().into(), chosen: vec!["t".into()], ..Selection::default() };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
         let packet = WorkPacket {
             offers_all: false,

@@ -5,11 +5,11 @@
 //! magic 8 | body | BLAKE3 digest of everything before it 32
 //! ```
 
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io;
 use std::path::Path;
 
-use flotilla_messages::inputs::{Digest, Hasher};
+use flotilla_messages::inputs::Digest;
+use flotilla_roots::ReadRoot;
 
 /// The first bytes of such a file. Each version of a format has a different magic.
 pub type Magic = [u8; 8];
@@ -24,15 +24,11 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
         log::warn!("ignoring {}, which will be rewritten: {why}", path.display());
         None
     };
-    let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| file.take(LARGEST + 1).read_to_end(&mut bytes)) {
-        Ok(_) => {}
+    let mut bytes = match ReadRoot::default().with_limit(LARGEST >> 20).read(path) {
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => return damaged(&error.to_string()),
-    }
-    if bytes.len() as u64 > LARGEST {
-        return damaged("it is too large");
-    }
+    };
     if !bytes.starts_with(magic) {
         return damaged("it was written by another version or program");
     }
@@ -47,32 +43,16 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Writes the whole file, replacing an existing one atomically, and returns its metadata.
+/// Writes the whole file, replacing an existing one atomically.
 ///
 /// The file is not synced: after a power failure it may be damaged, which [`read`] detects.
 ///
 /// # Errors
 /// It cannot be written, for example because its directory is missing.
-pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<fs::Metadata> {
-    let mut hasher = Hasher::new();
-    hasher.update(magic);
-    hasher.update(body);
-    // Two runners may write the same file at once, so each uses a different temporary name.
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{}.tmp", std::process::id()));
-    let temporary = path.with_file_name(name);
-    let written = File::create(&temporary).and_then(|mut file| {
-        file.write_all(magic)?;
-        file.write_all(body)?;
-        file.write_all(&hasher.digest().0)?;
-        fs::rename(&temporary, path)?;
-        file.metadata()
-    });
-    if written.is_err() {
-        // Report the first error, not one of the cleanup.
-        let _ = fs::remove_file(&temporary);
-    }
-    written
+pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<()> {
+    let mut bytes = [magic, body].concat();
+    bytes.extend(Digest::of(&bytes).0);
+    flotilla_roots::replace(path, &bytes)
 }
 
 /// Takes the next `count` bytes off the front of a body; `None` if there are fewer.
@@ -91,6 +71,8 @@ pub(crate) fn array<const N: usize>(body: &mut &[u8]) -> Option<[u8; N]> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const MAGIC: Magic = *b"FLTEST\0\x01";

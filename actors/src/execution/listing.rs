@@ -55,13 +55,7 @@ impl ListProcesses {
         if let Some(reason) = suspended {
             return Err(reason);
         }
-        Ok(ListOutput {
-            exit: output.exit,
-            timed_out: output.timed_out,
-            too_long: output.stdout.cut() > 0 || output.stderr.cut() > 0,
-            stdout: output.stdout.bytes,
-            stderr: output.stderr.bytes,
-        })
+        Ok(output.into())
     }
 }
 

@@ -301,7 +301,8 @@ fn start_watch(
     scheduler: &Addr<Scheduler>,
     aggregator: &Addr<ResultAggregator>,
 ) -> Result<Arc<InputWatch>, RunError> {
-    let (root, builtin) = (options.root.clone(), options.builtin.first().map(Into::into).unwrap_or_default());
+    let (root, builtin) =
+        (options.root.to_path_buf(), options.builtin.first().map(Into::into).unwrap_or_default());
     let (aggregator, scheduler) = (aggregator.clone().recipient(), scheduler.clone().recipient());
     InputWatch::start(options.watch.clone(), root, builtin, Arc::clone(cases), aggregator, scheduler)
         .map_err(|source| RunError::Prepare { what: "start a thread that watches the engine", source })

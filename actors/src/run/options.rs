@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use flotilla_messages::packet::Engine;
 use flotilla_messages::{Fingerprint, Omission, PeerNews, RunHeader, Trial};
+use flotilla_roots::ReadRoot;
 
 use crate::content::inputs::Selection;
 use crate::execution::pool::Permits;
@@ -29,7 +30,7 @@ use crate::run::scheduler::{ConfirmFailures, Reruns};
 #[derive(Clone, Debug)]
 pub struct RunOptions {
     /// The tree's root, an absolute path. Commands run in it.
-    pub root: PathBuf,
+    pub root: ReadRoot,
     /// Number of tests that run at a time on this machine. 0: all tests run on peers.
     pub jobs: usize,
     /// Whether no test is expected. The run then lists at once, which counts the skipped tests, and only makes its reports.

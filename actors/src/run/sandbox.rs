@@ -88,27 +88,20 @@ impl Sandbox {
         executor: ExecutorId,
         jobs: NonZeroUsize,
         setup: Setup,
-        SandboxOptions { command, mut confinement }: SandboxOptions,
+        SandboxOptions { command, confinement }: SandboxOptions,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
         scratch::make(&setup.scratch)?;
-        let tmp = setup.scratch.into_os_string();
-        confinement.write.push(tmp.clone());
-        let mut env = setup.launcher.env().to_vec();
-        env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.clone())));
         let host_setup = HostSetup {
             run: setup.run,
             jobs,
-            root: setup.launcher.root().into(),
-            scratch: tmp,
-            env,
             builtin: setup.builtin,
             output_cap: setup.output_cap,
             memory: setup.memory,
             writes_expected: setup.writes_expected,
             viewed: setup.viewer.is_some(),
             trials: setup.trials.all(),
-            ..HostSetup::bare(confinement)
+            ..HostSetup::of_sandbox(confinement, &setup.launcher, &setup.scratch)
         };
         let leases = Rc::new(SandboxLeases {
             executor,

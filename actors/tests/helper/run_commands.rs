@@ -65,7 +65,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
     let commands =
         commands.lines().map(|line| line.split_whitespace().map(str::to_owned).collect()).collect();
     let options = RunOptions {
-        root: env::current_dir()?,
+        root: env::current_dir()?.into(),
         jobs,
         builtin: Vec::new(),
         env: env::vars_os().collect(),

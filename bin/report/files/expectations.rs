@@ -49,8 +49,8 @@ pub enum OldList {
 impl OldList {
     /// Reads a file that a run with this context replaces.
     pub fn replaced(path: &Path, context: &Context) -> Self {
-        // To read a pipe would take what is meant for somebody else.
-        let bytes = if path.is_file() { std::fs::read(path).unwrap_or_default() } else { Vec::new() };
+        // Even to open a pipe would disturb its writer.
+        let bytes = if path.is_file() { flotilla_roots::read(path).unwrap_or_default() } else { Vec::new() };
         let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
         Self::Replaced { text: String::from_utf8_lossy(&bytes).into_owned(), is_narrowed }
     }

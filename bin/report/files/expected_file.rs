@@ -4,6 +4,8 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_roots::WriteRoot;
+
 use super::file::{ReportError, followed, replace};
 
 /// Writes a file as a whole, with the permissions that it has. Creates it, and its directory, if it is missing.
@@ -12,9 +14,9 @@ use super::file::{ReportError, followed, replace};
 /// [`ReportError`] if the file is read-only, also for a user who could write it anyway, if a link leads from the tree at
 /// `root` to a file outside it, or if the system refuses.
 pub fn write(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
-    let create = || match path.parent().filter(|dir| dir.starts_with(root)) {
-        Some(dir) => fs::create_dir_all(dir),
-        None => Ok(()),
+    let create = || match path.parent().filter(|dir| !dir.is_dir()).map(|dir| dir.strip_prefix(root)) {
+        Some(Ok(dir)) => WriteRoot::open(root)?.create_dirs(dir),
+        _ => Ok(()),
     };
     create().map_err(|source| ReportError::new(path, source))?;
     let (target, permissions) = check(root, path)?;

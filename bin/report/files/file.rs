@@ -2,10 +2,12 @@
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+use flotilla_roots::{Draft, ReadRoot, WriteRoot};
 
 use super::delivery::{Delivery, PipeReport};
 
@@ -139,8 +141,8 @@ impl Target {
             Ok(kind) if !kind.is_file() => OpenOptions::new().write(true).open(path).map(Self::Open),
             _ => {
                 let path = followed(path);
-                let draft = draft(&path);
-                create_draft(&draft).and_then(|_| fs::remove_file(&draft))?;
+                let (dir, name) = directory_and_name(&path)?;
+                dir.draft(name, Draft::USUAL_MODE)?;
                 Ok(Self::Replaced(path))
             }
         }
@@ -179,44 +181,35 @@ pub(super) fn followed(path: &Path) -> PathBuf {
 /// Writes a file under another name and renames it, so that nobody sees half of it. `permissions` are those of the new
 /// file, if they are not the usual ones. `path` must be [`followed`] already.
 pub(super) fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
-    // A test may have replaced a directory by a link since, and may still run.
-    let parent = path.parent().unwrap_or(path);
-    let flags = rustix::fs::OFlags::PATH.bits().cast_signed();
-    let directory = OpenOptions::new().read(true).custom_flags(flags).open(parent)?;
-    let held = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
-    if held.read_link()? != parent {
-        return Err(io::Error::other("its directory was replaced by a link during the run"));
+    let (dir, name) = directory_and_name(path)?;
+    let mut draft = dir.draft(name, Draft::USUAL_MODE)?;
+    draft.file.write_all(bytes)?;
+    permissions.map_or(Ok(()), |permissions| draft.file.set_permissions(permissions))?;
+    draft.replace()
+}
+
+/// Opens the directory of a path that is [`followed`]. A test may have replaced it by a link since, and may still run.
+fn directory_and_name(path: &Path) -> io::Result<(WriteRoot, &Path)> {
+    let name = Path::new(path.file_name().unwrap_or_default());
+    Ok((WriteRoot::open_without_links(path.parent().unwrap_or(path))?, name))
+}
+
+/// Checks a path to which the user wants something written.
+///
+/// # Errors
+/// The root is confined, and a link in the tree decides where the path leads.
+pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
+    let is_in_tree = |link: &Path| {
+        link.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| dir.starts_with(root))
+    };
+    if root.is_confined()
+        && std::path::absolute(path)?.ancestors().any(|part| part.is_symlink() && is_in_tree(part))
+    {
+        return Err(io::Error::other(
+            "with --sandbox or --untrusted-tree, reports follow no links in the tree",
+        ));
     }
-    let path = &held.join(path.file_name().unwrap_or_default());
-    let draft = draft(path);
-    let written = create_draft(&draft).and_then(|mut file| {
-        file.write_all(bytes)?;
-        permissions.map_or(Ok(()), |permissions| file.set_permissions(permissions))
-    });
-    let replaced = written.and_then(|()| match fs::rename(&draft, path) {
-        // A file on which another one is mounted, as containers do.
-        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
-            fs::write(path, bytes).and_then(|()| fs::remove_file(&draft))
-        }
-        renamed => renamed,
-    });
-    replaced.inspect_err(|_| {
-        // The draft is useless now. An error of its removal would add nothing.
-        let _ = fs::remove_file(&draft);
-    })
-}
-
-/// Creates a draft without following a link: its name can be guessed.
-fn create_draft(draft: &Path) -> io::Result<File> {
-    // If something stays in the way, the next step reports it.
-    let _ = fs::remove_file(draft);
-    File::create_new(draft)
-}
-
-fn draft(path: &Path) -> PathBuf {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{}.draft", std::process::id()));
-    path.with_file_name(name)
+    Ok(())
 }
 
 #[cfg(test)]
@@ -245,18 +238,6 @@ mod tests {
             assert_eq!(fs::read_to_string(&target).unwrap(), text);
             assert!(link.is_symlink());
         }
-    }
-
-    #[test]
-    fn a_link_in_place_of_the_draft_is_not_followed() {
-        let dir = tempfile::tempdir().unwrap();
-        let (path, victim) = (dir.path().join("r.json"), dir.path().join("victim"));
-        let plant = || std::os::unix::fs::symlink(&victim, draft(&path)).unwrap();
-        plant();
-        let file = ReportFile::check(&path).unwrap();
-        plant();
-        file.write(b"report").unwrap();
-        assert!(path.is_file() && !victim.exists());
     }
 
     #[test]

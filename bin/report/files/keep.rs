@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use flotilla_actors::Reporter;
 use flotilla_messages::{Event, EventKind};
 
-use super::file::ReportError;
+use super::file::{ReportError, refuse_links};
 use crate::report::shared::compiled;
 use crate::report::shared::console::Console;
 use crate::report::shared::context::Context;
@@ -26,7 +26,9 @@ impl Keep {
     /// # Errors
     /// [`ReportError`] if the directory cannot be created.
     pub fn new(console: Console, context: Context, dir: PathBuf) -> Result<Self, ReportError> {
-        fs::create_dir_all(&dir).map_err(|source| ReportError::new(&dir, source))?;
+        refuse_links(&context.root, &dir)
+            .and_then(|()| fs::create_dir_all(&dir))
+            .map_err(|source| ReportError::new(&dir, source))?;
         Ok(Self { console, context, dir, failed: false })
     }
 }

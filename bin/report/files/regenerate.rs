@@ -96,7 +96,7 @@ impl Regenerate {
                 (Outcome::Pass, true) => Wanted::AsItIs,
                 (Outcome::Skip | Outcome::Crash | Outcome::Timeout, true) => continue,
                 (..) => {
-                    let old = std::fs::read(&path).unwrap_or_default();
+                    let old = self.context.root.read(&path).unwrap_or_default();
                     match fate(case, output, &old, &self.context.root) {
                         Fate::New(_) | Fate::Left(_) if attempt.as_expected => {
                             self.leave(&report.name, FAILS);

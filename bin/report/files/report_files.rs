@@ -6,25 +6,25 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_roots::ReadRoot;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::delivery::{Delivery, STALL, no_reader, open_pipe};
-use super::file::{ReportError, ReportFile, followed, standard_stream};
+use super::file::{ReportError, ReportFile, followed, refuse_links, standard_stream};
 
 /// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
 #[derive(Debug, Default)]
 pub struct ReportFiles {
     /// The path of each report, as it was named and with all links followed.
     taken: Vec<(PathBuf, PathBuf)>,
-    /// The root of a tree whose links are not trusted.
-    guarded: Option<PathBuf>,
+    root: ReadRoot,
     delivery: Arc<Delivery>,
 }
 
 impl ReportFiles {
-    /// Returns the files of a run in the tree at `root`. If it `is_guarded`, none may be reached by a link in the tree.
-    pub fn for_tree(root: &Path, is_guarded: bool) -> Self {
-        Self { guarded: is_guarded.then(|| root.to_owned()), ..Self::default() }
+    /// Returns the files of a run in the tree at `root`. If that is confined, none may be reached by a link in the tree.
+    pub fn for_tree(root: &ReadRoot) -> Self {
+        Self { root: root.clone(), ..Self::default() }
     }
 
     /// Takes the file of a report that is written at the run's end.
@@ -106,14 +106,7 @@ impl ReportFiles {
         if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_char_device()) {
             return Ok(());
         }
-        if let (Some(root), Ok(whole)) = (&self.guarded, std::path::absolute(path))
-            && whole.ancestors().any(|part| part.is_symlink() && is_in(root, part))
-        {
-            return Err(ReportError::new(
-                path,
-                io::Error::other("with --sandbox, reports follow no links in the tree"),
-            ));
-        }
+        refuse_links(&self.root, path).map_err(|source| ReportError::new(path, source))?;
         let new = followed(path);
         if let Some((first, _)) = self.taken.iter().find(|(_, taken)| *taken == new) {
             return Err(ReportError::Shared { first: first.clone(), second: path.to_owned() });
@@ -121,11 +114,6 @@ impl ReportFiles {
         self.taken.push((path.to_owned(), new));
         Ok(())
     }
-}
-
-/// Whether a link is itself in the tree, however the path to it is spelt.
-fn is_in(root: &Path, link: &Path) -> bool {
-    link.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| dir.starts_with(root))
 }
 
 /// A file to which a report is added at the run's end, after what others have written there.

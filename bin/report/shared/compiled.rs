@@ -1,13 +1,14 @@
 //! Files that are put together for tests, written to where people find them.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
 
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::{Recipe, TestCase};
+use flotilla_roots::ReadRoot;
+use flotilla_roots::WriteRoot;
 
 use crate::record::RecordedCases;
 
@@ -21,23 +22,26 @@ const RUNS: usize = 10;
 ///
 /// # Errors
 /// A file of the tree cannot be read, or a file below `dir` cannot be written.
-pub fn write(dir: &Path, root: &Path, case: &TestCase, recipe: &Recipe) -> io::Result<PathBuf> {
-    let path = kept_path(dir, case);
-    let parent = path.parent().unwrap_or(dir);
-    fs::create_dir_all(parent)?;
-    let assembled = recipe.assemble(root, |path| fs::read(path)).map_err(io::Error::other)?;
-    fs::write(&path, assembled.file)?;
+pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> io::Result<PathBuf> {
+    let assembled = recipe.assemble(root, |path| root.read(path)).map_err(io::Error::other)?;
+    fs::create_dir_all(dir)?;
+    // The tree chooses the names here, also those of the links.
+    let kept = WriteRoot::open(dir)?;
+    let path = kept_path(Path::new(""), case);
+    let parent = path.parent().unwrap_or(Path::new(""));
+    kept.create_dirs(parent)?;
+    kept.replace(&path, &assembled.file)?;
     if let Some(harness) = assembled.harness {
-        fs::write(harness_path(&path), harness)?;
+        kept.replace(&harness_path(&path), &harness)?;
     }
     for beside in &recipe.beside {
         let Some(name) = Path::new(beside).file_name() else { continue };
-        match symlink(root.join(beside), parent.join(name)) {
+        match kept.link(&parent.join(name), &root.join(beside)) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }
     }
-    Ok(path)
+    Ok(dir.join(path))
 }
 
 /// Returns the path under which a test's file is kept: `NAME.default.js`, `NAME.strict.js` or `NAME.module.js`. The
@@ -76,7 +80,7 @@ impl FailedFiles {
     }
 
     /// Returns the path of a test's file, after writing it. `None` if that is not possible, or if too many tests failed.
-    pub fn path(&self, root: &Path, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
+    pub fn path(&self, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
         if let Some(recorded) = &self.recorded {
             return recorded.compiled_file(&case.id);
         }
@@ -127,12 +131,12 @@ mod tests {
         let recipe = Recipe { parts: vec![Part::Text("1;".into())], ..Recipe::default() };
         let case = |n: usize| TestCase { id: n.to_string(), ..TestCase::for_tests(&format!("a/{n}")) };
         let files = FailedFiles::below(Some(dir.path().to_owned()));
-        let path = |n| files.path(Path::new("/"), &case(n), &recipe);
+        let path = |n| files.path(&"/".into(), &case(n), &recipe);
         let first = path(0).unwrap();
         assert!(first.ends_with("a/0.default.js") && first.is_file(), "{first:?}");
         assert_eq!(dir.path().read_dir().unwrap().count(), RUNS);
         assert!((1..MOST_TESTS).all(|n| path(n).is_some()));
         assert_eq!((path(MOST_TESTS), path(0)), (None, Some(first)));
-        assert_eq!(FailedFiles::default().path(Path::new("/"), &case(0), &recipe), None);
+        assert_eq!(FailedFiles::default().path(&"/".into(), &case(0), &recipe), None);
     }
 }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{TestCase, shell_words};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::Framework;
 
 use super::compiled::{FailedFiles, kept_path};
@@ -29,7 +30,7 @@ impl Default for ShownOutput {
 #[derive(Clone, Debug)]
 pub struct Context {
     /// The root of the tree on this machine.
-    pub root: PathBuf,
+    pub root: ReadRoot,
     /// The command words that start the built-in shell.
     pub builtin: Vec<OsString>,
     /// Of which tests the output is shown.
@@ -58,7 +59,7 @@ impl Context {
     pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
         let (index, count) = self.shard;
         RunInfo {
-            root: text_of(&self.root),
+            root: text_of(self.root.as_os_str()),
             builtin_argv: self.builtin.iter().map(text_of).collect(),
             compiled_dir: self.kept.as_ref().map(text_of),
             again_argv: self.again.iter().map(text_of).collect(),
@@ -92,7 +93,7 @@ impl Context {
     #[cfg(test)]
     pub fn for_tests() -> Self {
         Self {
-            root: PathBuf::from("/root-of-tree"),
+            root: "/root-of-tree".into(),
             builtin: vec!["runner".into(), "shell".into()],
             shows: ShownOutput::default(),
             reported: Reported::default(),

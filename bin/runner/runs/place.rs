@@ -86,7 +86,7 @@ impl RecordPlace {
             ..Cli::parse_from(["runner"])
         };
         let settings = app::settings(&mut cli, &root)?;
-        opening::history_file(&self.builds, &settings, &root)
+        opening::history_file(&self.builds, &settings, &*opening::tree_root(&root, &cli, &settings)?)
     }
 
     /// Opens a run. A file needs no tree.

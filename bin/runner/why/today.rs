@@ -181,6 +181,7 @@ fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, O
     let root = opening::root(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     // Looking for the records has printed the notices.
     let settings = app::settings_with(&mut cli, &root, &|_| ())?;
+    let root = opening::tree_root(&root, &cli, &settings)?;
     let mut options = Options {
         tests: PrintedNames::selectors(&[text.to_owned()]),
         shard: None,

@@ -16,7 +16,6 @@ use super::template::{Hole, Values};
 use crate::expectations::Outcomes;
 use crate::kind::{CaseContext, OwnFlags, PreparedTest, Source, TERM_GRACE, TestFlags, TestKey};
 use crate::syntax::frontmatter::{self, Quirks};
-use crate::syntax::read::{read, regular};
 
 /// The values of the placeholders in the command of one test.
 struct OfTest<'a> {
@@ -87,14 +86,15 @@ impl CustomPrepared {
             exception: None,
         };
         let Source::File(path) = &test.source else { return Ok(prepared) };
+        let root = &suite.places.root;
         let cannot = |error| format!("cannot read {}: {error}", path.display());
         if config.directives.is_none() && !config.judge.test262 {
             // A program that is given a pipe would wait for its deadline. One that cannot open its file would fail, which
             // may be just what is expected.
-            regular(path).and_then(|_| std::fs::File::open(path)).map_err(cannot)?;
+            root.open(path).map_err(cannot)?;
             return Ok(prepared);
         }
-        let source = read(path).map_err(cannot)?;
+        let source = root.read(path).map_err(cannot)?;
         let named = |reason: String| format!("{reason} ({})", path.display());
         if let Some(comment) = &config.directives {
             let found = super::directives::read(&source, comment).map_err(named)?;

@@ -157,7 +157,7 @@ impl TestListing<'_> {
         };
         // Files with any extension may be tests: the suite's own patterns decide.
         let rules = WalkRules { hidden_dirs: include.hidden_names().to_vec(), ..WalkRules::all_files() };
-        walk(self.test_dir.path(), &rules, enter, visit, &mut found.warnings)?;
+        walk(&self.opening.root.at(self.test_dir.path()), &rules, enter, visit, &mut found.warnings)?;
         if let Some(link) = dangling {
             return Err(refuse(format!("broken link {link}: exclude or repair it")));
         }

@@ -1,10 +1,10 @@
 //! Recognizes and opens custom suites.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
+use flotilla_roots::ReadRoot;
 
 use super::config::CustomKind;
 use super::find::stem;
@@ -20,7 +20,7 @@ use crate::kit::options::Listings;
 #[derive(Clone, Debug)]
 pub struct CustomLoader {
     /// The tree's root.
-    pub root: PathBuf,
+    pub root: ReadRoot,
     /// The engine.
     pub shell: Program,
     /// The directory of the build's programs.
@@ -34,9 +34,9 @@ pub struct CustomLoader {
 }
 
 /// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
-fn files_called(tests: &Path, name: &str) -> impl Iterator<Item = String> {
+fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
     let dir = Path::new(name).parent().unwrap_or(Path::new(""));
-    let entries = fs::read_dir(tests.join(dir)).into_iter().flatten().flatten();
+    let entries = tests.list(dir).into_iter().flatten().flatten();
     let files = entries.filter_map(|entry| dir.join(entry.file_name()).into_os_string().into_string().ok());
     files.filter(move |file| (file == name || stem(file) == name) && tests.join(file).is_file())
 }
@@ -68,7 +68,7 @@ impl Loader for CustomLoader {
             let name = if keep_extensions { &file } else { stem(&file) };
             name == inside && include.is_match(&file) && !exclude.is_match(&file)
         };
-        if is_name && path.exists() && files_called(&tests, inside).any(has_name) {
+        if is_name && path.exists() && files_called(&self.root.at(&tests), inside).any(has_name) {
             return Some(Pattern::Exact(inside.to_owned()));
         }
         let Some(name) = path.strip_prefix(&tests).ok().and_then(Path::to_str) else {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program, SetupCommand, with_bytes_shown};
+use flotilla_roots::ReadRoot;
 
 use super::config::{Config, CustomKind, SUITE_HOLES};
 use super::find;
@@ -19,15 +20,14 @@ use crate::kind::{Opened, VariantChoice};
 use crate::kit::error::OpenError;
 use crate::kit::place::Place;
 use crate::syntax::python::Problem;
-use crate::syntax::read::{read, read_if_there};
 
 /// Reads a suite's `suite.toml`. Returns its contents with the text.
 ///
 /// # Errors
 /// The file cannot be read, or is invalid.
-pub fn config(root: &Path, dir: &Path) -> Result<(Config, String), OpenError> {
+pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError> {
     let path = dir.join(FILE);
-    let bytes = read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+    let bytes = root.read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
     let text = with_bytes_shown(&bytes).into_owned();
     Ok((Config::read(shown(root, &path), &text)?, text))
 }
@@ -50,7 +50,7 @@ impl CustomOpening<'_> {
             return Err(refuse(format!("no such directory: {}", test_dir.path().display())));
         }
         let mut places = SuitePlaces {
-            root: self.root.into(),
+            root: self.root.clone(),
             suite: below(self.dir.path()),
             dir: below(test_dir.path()),
             build: self.build.as_deref().map(below),
@@ -156,7 +156,7 @@ impl CustomOpening<'_> {
             keywords: None,
             ..self.reading
         };
-        match text_if_there(&path)? {
+        match text_if_there(self.root, &path)? {
             Some(text) => Ok(StatusFile::read(shown(self.root, &path), &text, reading)?),
             None => Ok(StatusFile::default()),
         }
@@ -169,13 +169,13 @@ impl CustomOpening<'_> {
         setup: &dyn Fn(&str, &OneOrMany) -> Result<SetupCommand, Problem>,
     ) -> Result<Option<EntryFile>, OpenError> {
         let path = self.dir.path().join(format!("{}.expect.toml", self.name));
-        let Some(text) = text_if_there(&path)? else { return Ok(None) };
+        let Some(text) = text_if_there(self.root, &path)? else { return Ok(None) };
         let setup = |command: &OneOrMany| setup(&text, command);
         Ok(Some(table::read(shown(self.root, &path), &text, naming, self.reading, &setup)?))
     }
 }
 
-fn text_if_there(path: &Path) -> Result<Option<String>, OpenError> {
-    let bytes = read_if_there(path).map_err(|source| OpenError::Read { path: path.into(), source })?;
+fn text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>, OpenError> {
+    let bytes = root.read_if_there(path).map_err(|source| OpenError::Read { path: path.into(), source })?;
     Ok(bytes.map(|bytes| with_bytes_shown(&bytes).into_owned()))
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program};
+use flotilla_roots::ReadRoot;
 
 use super::places::SuitePlaces;
 use super::template::{Hole, Template};
@@ -29,7 +30,7 @@ pub struct CustomOpening<'a> {
     /// The suite's directory.
     pub dir: &'a Place,
     /// The tree's root.
-    pub root: &'a Path,
+    pub root: &'a ReadRoot,
     /// The engine.
     pub shell: Program,
     /// The directory of the build's programs.

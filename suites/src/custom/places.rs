@@ -1,8 +1,9 @@
 //! Values of placeholders that all tests of a suite share.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use flotilla_messages::Arg;
+use flotilla_roots::ReadRoot;
 
 use super::template::{Hole, Values};
 
@@ -10,7 +11,7 @@ use super::template::{Hole, Values};
 #[derive(Clone, Debug)]
 pub struct SuitePlaces {
     /// The tree's root.
-    pub root: PathBuf,
+    pub root: ReadRoot,
     /// The suite's directory.
     pub suite: Arg,
     /// The directory of the tests.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use flotilla_messages::with_bytes_shown;
+use flotilla_roots::ReadRoot;
 
 use crate::kit::error::ReadError;
 
@@ -88,16 +89,17 @@ impl FileKey {
 /// # Errors
 /// A directory that cannot be read, or a broken link in its place: the tests in it would be missing.
 pub fn walk(
-    root: &Path,
+    root: &ReadRoot,
     rules: &WalkRules,
     enter: impl Fn(&str) -> bool,
     mut visit: impl FnMut(FoundFile<'_>),
     warnings: &mut Vec<String>,
 ) -> Result<(), ReadError> {
-    let mut pending = vec![Directory { path: root.into(), prefix: String::new(), utf8: true, links: None }];
+    let mut pending =
+        vec![Directory { path: root.to_path_buf(), prefix: String::new(), utf8: true, links: None }];
     let mut name = String::new();
     while let Some(directory) = pending.pop() {
-        let (mut files, mut subdirectories) = match directory.read() {
+        let (mut files, mut subdirectories) = match directory.read(root) {
             Ok(entries) => entries,
             // The root is optional, and another directory was removed after its name was read.
             Err(e) if e.kind() == ErrorKind::NotFound => continue,
@@ -193,9 +195,9 @@ struct Link {
 type Entries = (Vec<(OsString, bool)>, Vec<(OsString, bool)>);
 
 impl Directory {
-    fn read(&self) -> std::io::Result<Entries> {
+    fn read(&self, root: &ReadRoot) -> std::io::Result<Entries> {
         let (mut files, mut subdirectories) = (Vec::new(), Vec::new());
-        for entry in fs::read_dir(&self.path)? {
+        for entry in root.list(&self.path)? {
             let entry = entry?;
             // The file type comes with the name; only links need another system call.
             let kind = entry.file_type()?;
@@ -204,7 +206,7 @@ impl Directory {
                 entries.push((entry.file_name(), false));
                 continue;
             }
-            match fs::metadata(entry.path()) {
+            match fs::metadata(self.path.join(entry.file_name())) {
                 Ok(target) if target.is_dir() => subdirectories.push((entry.file_name(), true)),
                 Ok(_) => files.push((entry.file_name(), false)),
                 // It may be a directory. If tests may be in it, following the link will fail.
@@ -260,7 +262,7 @@ mod tests {
 
     fn names(root: &Path, enter: impl Fn(&str) -> bool) -> (Vec<String>, Vec<String>) {
         let (mut names, mut warnings) = (Vec::new(), Vec::new());
-        walk(root, &rules(), enter, |file| names.push(file.name.to_string()), &mut warnings).unwrap();
+        walk(&root.into(), &rules(), enter, |file| names.push(file.name.to_string()), &mut warnings).unwrap();
         (names, warnings)
     }
 
@@ -331,7 +333,7 @@ mod tests {
         }
         let mut found = Vec::new();
         let visit = |file: FoundFile<'_>| found.push((file.name.to_string(), file.utf8));
-        walk(root.path(), &rules(), |_| true, visit, &mut vec![]).unwrap();
+        walk(&root.path().into(), &rules(), |_| true, visit, &mut vec![]).unwrap();
         let expected = [("a", true), ("b\\xfe", false), ("b\\xff", false)];
         assert_eq!(found, expected.map(|(name, utf8)| (name.to_string(), utf8)));
     }
@@ -339,7 +341,7 @@ mod tests {
     #[test]
     fn what_cannot_be_listed_is_an_error_and_not_an_empty_directory() {
         let root = tree(&["a.js"]);
-        let walked = walk(&root.path().join("a.js"), &rules(), |_| true, |_| (), &mut vec![]);
+        let walked = walk(&root.path().join("a.js").into(), &rules(), |_| true, |_| (), &mut vec![]);
         assert!(walked.unwrap_err().to_string().contains("/a.js: Not a directory"));
     }
 }

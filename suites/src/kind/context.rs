@@ -1,10 +1,10 @@
 //! Inputs for building the test case of one instance.
 
 use std::fmt;
-use std::path::Path;
 use std::time::Duration;
 
 use flotilla_messages::{Expectation, TestName};
+use flotilla_roots::ReadRoot;
 
 use crate::expectations::Outcomes;
 
@@ -18,7 +18,7 @@ pub struct CaseContext<'a> {
     /// The stable id of the instance.
     pub id: String,
     /// The tree's root, which is the working directory of tests.
-    pub root: &'a Path,
+    pub root: &'a ReadRoot,
     /// The words that precede every command (`--command-prefix`).
     pub prefix: &'a [String],
     /// The value of `--random-seed`.

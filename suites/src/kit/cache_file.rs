@@ -13,8 +13,6 @@ use flotilla_messages::inputs::Digest;
 use rustix::fs::Stat;
 use rustix::process::{Resource, getrlimit};
 
-use crate::syntax::read::read;
-
 /// Returns a hash that is stable across runs, but not across builds.
 pub fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -34,7 +32,7 @@ pub fn stamp(it: &Stat, file_system: u32, now: SystemTime) -> Option<u64> {
 
 /// Returns the text that was saved; `None` if the file is missing or damaged.
 pub fn load(file: &Path) -> Option<String> {
-    let mut bytes = read(file).ok()?;
+    let mut bytes = flotilla_roots::read(file).ok()?;
     let digest = bytes.split_off(bytes.len().checked_sub(Digest::SIZE)?);
     String::from_utf8(bytes).ok().filter(|text| Digest::of(text.as_bytes()).0[..] == digest)
 }
@@ -50,11 +48,8 @@ pub fn save(file: &Path, text: String) -> io::Result<()> {
     if getrlimit(Resource::Fsize).current.is_some_and(|limit| bytes.len() as u64 > limit) {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
-    let partial = file.with_extension(std::process::id().to_string());
     fs::create_dir_all(file.parent().unwrap_or(file))?;
-    fs::write(&partial, bytes)
-        .and_then(|()| fs::rename(&partial, file))
-        .inspect_err(|_| drop(fs::remove_file(&partial)))
+    flotilla_roots::replace(file, &bytes)
 }
 
 #[cfg(test)]

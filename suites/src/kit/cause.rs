@@ -3,9 +3,8 @@
 use std::fmt;
 use std::path::Path;
 
+use flotilla_roots::ReadRoot;
 use serde::Serialize;
-
-use crate::syntax::read::read;
 
 /// The rule, option or file that something comes from. Formats as `the test, test/s/a.js:3`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -31,8 +30,8 @@ impl Cause {
 
     /// The same on the first line of a file that has `marker` and `word` and is no comment of Python or TOML. Unchanged
     /// if there is none: the word is then built in, or computed.
-    pub(crate) fn found_in(self, root: &Path, file: &Path, marker: &str, word: &str) -> Self {
-        let text = read(&root.join(file)).unwrap_or_default();
+    pub(crate) fn found_in(self, root: &ReadRoot, file: &Path, marker: &str, word: &str) -> Self {
+        let text = root.read(file).unwrap_or_default();
         match line_of(&String::from_utf8_lossy(&text), marker, word) {
             Some(line) => self.at(file.strip_prefix(root).unwrap_or(file), line),
             None => self,

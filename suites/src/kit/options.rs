@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{ListCommand, ListOutput, ListRunner};
+use flotilla_roots::ReadRoot;
 
 use crate::kit::error::ListError;
 use crate::kit::facts::FilterFacts;
@@ -17,8 +18,8 @@ use crate::syntax::filter::TestFilter;
 /// The options that select and configure the tests of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The tree's root, an absolute path. Tests run there.
-    pub root: PathBuf,
+    /// The tree's root, an absolute path. Tests run there. All files of the tree are read through it.
+    pub root: ReadRoot,
     /// The directory of the suites (`--test-root`), relative to the root; `None` means `test`.
     pub test_root: Option<PathBuf>,
     /// The directory of the build (`--outdir`), relative to the root. It, or its directory `build`, contains
@@ -119,7 +120,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Self {
-            root: PathBuf::new(),
+            root: ReadRoot::default(),
             test_root: None,
             outdir: "out".into(),
             arch: None,

@@ -23,7 +23,6 @@ use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
 use crate::kind::{CaseContext, Labels, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE};
 use crate::kit::node_options::FlakyTests;
-use crate::syntax::read::read;
 use crate::v8::mode::Mode;
 
 const ERROR_REPORTER: [&str; 2] =
@@ -50,7 +49,8 @@ impl NodePrepared {
     pub fn read(suite: &Arc<NodeSuite>, test: &NodeTest) -> Result<Self, String> {
         let NodeCheckout { run, runtime, .. } = &*suite.checkout;
         let path = suite.dir.path().join(&test.file);
-        let source = read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        let source =
+            run.root().read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let source = String::from_utf8_lossy(&source);
         let directives = NodeDirectives::read(&source);
         let by_option =

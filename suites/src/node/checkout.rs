@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::Program;
+use flotilla_roots::ReadRoot;
 
 use super::probe::BinaryFacts;
 use super::runtime::Runtime;
@@ -13,7 +14,6 @@ use super::testcfg::Testcfg;
 use super::tree::{self, TESTCFG};
 use crate::kit::error::OpenError;
 use crate::kit::options::Shell;
-use crate::syntax::read::{read, read_if_there};
 use crate::v8::facts::RunFacts;
 
 /// A checkout with its runtime, opened for one run.
@@ -115,23 +115,25 @@ pub fn relative<'a>(root: &Path, path: &'a Path) -> &'a Path {
 ///
 /// # Errors
 /// Why it cannot be read or is not understood.
-pub fn testcfg(dir: &Path) -> Result<Testcfg, String> {
-    Testcfg::read(&String::from_utf8_lossy(&read(&dir.join(TESTCFG)).map_err(|error| error.to_string())?))
+pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, String> {
+    Testcfg::read(&String::from_utf8_lossy(&dir.read(TESTCFG).map_err(|error| error.to_string())?))
 }
 
 fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
     let test_root = run.test_root();
     let of_suite = |suite: String| {
         let dir = test_root.join(suite);
-        testcfg(&dir).ok().map(|config| dir.join(config.section + ".status"))
+        testcfg(&run.root().at(&dir)).ok().map(|config| dir.join(config.section + ".status"))
     };
     let mut files = Vec::new();
     for path in [test_root.join("root.status")]
         .into_iter()
         .chain(tree::suites(&test_root).into_iter().filter_map(of_suite))
     {
-        if let Some(bytes) =
-            read_if_there(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?
+        if let Some(bytes) = run
+            .root()
+            .read_if_there(&path)
+            .map_err(|source| OpenError::Read { path: path.clone(), source })?
         {
             files.push(NodeStatus::read(relative(run.root(), &path), &String::from_utf8_lossy(&bytes))?);
         }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::Program;
+use flotilla_roots::ReadRoot;
 
 use super::case::NodePrepared;
 use super::checkout::{NodeCheckout, relative, testcfg};
@@ -36,6 +37,10 @@ impl NodeLoader {
         Self { run, checkout: OnceLock::new() }
     }
 
+    fn test_root(&self) -> ReadRoot {
+        self.run.root().at(self.run.test_root())
+    }
+
     fn checkout(&self, warnings: &mut Vec<String>) -> Result<&Arc<NodeCheckout>, OpenError> {
         if let Some(checkout) = self.checkout.get() {
             return Ok(checkout);
@@ -47,7 +52,7 @@ impl NodeLoader {
     fn open(&self, Opening { name, dir, .. }: &Opening<'_>) -> Result<Opened, OpenError> {
         let shown = relative(self.run.root(), dir.path());
         let file = shown.join(TESTCFG);
-        let config = match testcfg(dir.path()) {
+        let config = match testcfg(&self.run.root().at(dir.path())) {
             Ok(config) => config,
             Err(reason) => {
                 let refused = format!("the suite {name} is refused: {}: {reason}", file.display());
@@ -60,7 +65,7 @@ impl NodeLoader {
             warnings
                 .push(format!("{} differs from those of Node 18 to 25, whose rules apply", file.display()));
         }
-        let tests = find(dir.path(), config.class)?;
+        let tests = find(&self.run.root().at(dir.path()), config.class)?;
         let ruled = RuledSuite {
             name,
             file: &shown.join(format!("{}.status", config.section)),
@@ -112,15 +117,15 @@ impl Loader for NodeLoader {
     }
 
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
-        select::selectors(text, &self.run.test_root(), suites)
+        select::selectors(text, &self.test_root(), suites)
     }
 
     fn check_typed(&self, text: &str, suites: &[String]) -> Result<Option<String>, OpenError> {
-        select::check(text, &self.run.test_root(), suites)
+        select::check(text, &self.test_root(), suites)
     }
 
     fn nearest(&self, word: &str, suites: &[String]) -> Option<String> {
-        select::suggestion(word, &self.run.test_root(), suites)
+        select::suggestion(word, &self.test_root(), suites)
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {

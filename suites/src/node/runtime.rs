@@ -9,7 +9,6 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::kit::error::HostError;
-use crate::syntax::read::read;
 use crate::syntax::text::glob::Glob;
 
 /// The built-in host files. The first is for shells of unknown names, which are taken for forks of Node.
@@ -94,7 +93,7 @@ impl Runtime {
         if let Some((_, text)) = KINDS.iter().find(|(kind, _)| *kind == name) {
             return Self::parse(name, text);
         }
-        match read(Path::new(name)) {
+        match flotilla_roots::read(Path::new(name)) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Err(HostError::Unknown { kinds: KINDS.map(|(kind, _)| kind).join(" "), name: name.into() })

@@ -1,9 +1,8 @@
 //! What a tree's own runner does, as far as versions of Node differ. A tree without it gets the newest rules.
 
-use std::path::Path;
+use flotilla_roots::ReadRoot;
 
 use crate::kit::error::OpenError;
-use crate::syntax::read::read_if_there;
 
 /// The suites that do not run by default (Node 24).
 const IGNORED_SUITES: &str = "addons benchmark doctool embedding ffi internet js-native-api node-api pummel sqlite \
@@ -46,10 +45,10 @@ impl OwnRunner {
     ///
     /// # Errors
     /// A script exists, but cannot be read.
-    pub fn read(root: &Path) -> Result<Self, OpenError> {
+    pub fn read(root: &ReadRoot) -> Result<Self, OpenError> {
         let text = |file: &str| {
             let path = root.join(file);
-            let bytes = read_if_there(&path).map_err(|source| OpenError::Read { path, source })?;
+            let bytes = root.read_if_there(&path).map_err(|source| OpenError::Read { path, source })?;
             Ok::<_, OpenError>(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
         };
         Ok(Self::of(text("tools/test.py")?.as_deref(), &text("test/testpy/__init__.py")?.unwrap_or_default()))

@@ -1,9 +1,9 @@
 //! Subsystems and regular expressions on the command line (Node 24 `tools/test.py`: `ArgsToTestPaths`).
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use flotilla_messages::nearest::nearest;
+use flotilla_roots::ReadRoot;
 
 use super::checkout::testcfg;
 use super::path_pattern::PathPattern;
@@ -18,7 +18,7 @@ use crate::kit::error::{OpenError, ReadError};
 ///
 /// # Errors
 /// It starts with the name of a suite, and goes on with an invalid regular expression.
-pub fn check(text: &str, test_root: &Path, suites: &[String]) -> Result<Option<String>, OpenError> {
+pub fn check(text: &str, test_root: &ReadRoot, suites: &[String]) -> Result<Option<String>, OpenError> {
     let path = text.strip_prefix("test/").unwrap_or(text).trim_end_matches('/');
     let (first, rest) = path.split_once('/').unwrap_or((path, ""));
     if suites.iter().any(|suite| suite == first) {
@@ -35,7 +35,7 @@ pub fn check(text: &str, test_root: &Path, suites: &[String]) -> Result<Option<S
 }
 
 /// Returns the test or the subsystem that a word may have been meant to select.
-pub fn suggestion(word: &str, test_root: &Path, suites: &[String]) -> Option<String> {
+pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option<String> {
     let mut subsystems = BTreeSet::new();
     for suite in suites {
         for test in tests(test_root, suite).unwrap_or_default() {
@@ -50,35 +50,35 @@ pub fn suggestion(word: &str, test_root: &Path, suites: &[String]) -> Option<Str
 }
 
 /// Whether a text names a file or directory in `test/` that is not a suite.
-fn is_other_entry(text: &str, test_root: &Path, suites: &[String]) -> bool {
+fn is_other_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
     let name = text.strip_prefix("test/").unwrap_or(text).trim_end_matches('/');
     let is_name = !name.is_empty() && !name.contains('/') && !name.starts_with('.');
     is_name && !suites.iter().any(|suite| suite == name) && test_root.join(name).exists()
 }
 
 /// Whether a path in `test/` names something directly in a suite that cannot be a test, as `test/parallel/*` does.
-fn is_other_file(path: &str, test_root: &Path) -> bool {
+fn is_other_file(path: &str, test_root: &ReadRoot) -> bool {
     let Some((_, name)) = path.split_once('/').filter(|(_, name)| !name.contains('/')) else { return false };
     let is_of_test = [".js", ".mjs", ".out", ".in"].iter().any(|extension| name.ends_with(extension));
     name == "__pycache__" || !is_of_test && test_root.join(path).is_file()
 }
 
 /// Lists a suite. For one that is refused these are its likely tests, so that the run says what it lacks.
-fn tests(test_root: &Path, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
-    let dir = test_root.join(suite);
+fn tests(test_root: &ReadRoot, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
+    let dir = test_root.at(suite);
     find(&dir, testcfg(&dir).map_or(SuiteClass::Parallel, |config| config.class))
 }
 
 /// Returns the selectors for a subsystem such as `fs`, or for a path with patterns. `None` for any other text, and if no
 /// test matches: the rules of all trees then apply, with their suggestions.
-pub fn selectors(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<Selector>> {
+pub fn selectors(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<Selector>> {
     if text.strip_prefix("test/").is_some_and(|path| is_other_file(path, test_root)) {
         return Some(Vec::new());
     }
     matching(text, test_root, suites).or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
 }
 
-fn matching(text: &str, test_root: &Path, suites: &[String]) -> Option<Vec<Selector>> {
+fn matching(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<Selector>> {
     let is_subsystem =
         text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') && !suites.iter().any(|it| it == text);
     let path = text.strip_prefix("test/").unwrap_or(text);

@@ -1,6 +1,5 @@
 //! One of Node's suites, opened for a run.
 
-use std::fs;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -66,7 +65,7 @@ impl NodeSuite {
         }
         let own = self.dir.path().strip_prefix(root).map_err(|_| Bound::Suite(self.name.clone()))?;
         let below = |dir: &'static str| {
-            let entries = fs::read_dir(root.join(dir)).into_iter().flatten().flatten();
+            let entries = root.list(dir).into_iter().flatten().flatten();
             let names = entries.filter(|it| !it.path().is_symlink()).map(|entry| entry.file_name());
             names
                 .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
@@ -97,7 +96,7 @@ pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
 /// Whether the disk of temporary files holds three copies of the binary for each processor (Node 22 `sea/testcfg.py`).
 fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Option<bool> {
     let Program::Shell(binary) = program else { return None };
-    let size = fs::metadata(binary.resolve(run.root())).ok()?.len();
+    let size = std::fs::metadata(binary.resolve(run.root())).ok()?.len();
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as u64;
     let disk =
         rustix::fs::statvfs(run.options.node.temp_dir.clone().unwrap_or_else(std::env::temp_dir)).ok()?;

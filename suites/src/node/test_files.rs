@@ -1,7 +1,6 @@
 //! Which files of a suite are tests, and their names (Node 18 `test/testpy/__init__.py`: `Ls`).
 
-use std::fs;
-use std::path::Path;
+use flotilla_roots::ReadRoot;
 
 use super::testcfg::SuiteClass;
 use crate::kit::error::ReadError;
@@ -31,7 +30,7 @@ pub fn without_extension(path: &str) -> &str {
 ///
 /// # Errors
 /// A directory cannot be read, or the name of a test is not UTF-8.
-pub fn find(dir: &Path, class: SuiteClass) -> Result<Vec<NodeTest>, ReadError> {
+pub fn find(dir: &ReadRoot, class: SuiteClass) -> Result<Vec<NodeTest>, ReadError> {
     let is_script = |name: &str| without_extension(name) != name;
     let mut files = match class {
         SuiteClass::Message => names(dir, is_script)?,
@@ -39,7 +38,7 @@ pub fn find(dir: &Path, class: SuiteClass) -> Result<Vec<NodeTest>, ReadError> {
         SuiteClass::Addon => {
             let mut files = Vec::new();
             for addon in names(dir, |name| dir.join(name).is_dir())? {
-                let scripts = names(&dir.join(&addon), |name| name.ends_with(".js"))?;
+                let scripts = names(&dir.at(&addon), |name| name.ends_with(".js"))?;
                 files.extend(scripts.into_iter().map(|name| format!("{addon}/{name}")));
             }
             files
@@ -55,10 +54,10 @@ pub fn find(dir: &Path, class: SuiteClass) -> Result<Vec<NodeTest>, ReadError> {
     Ok(tests)
 }
 
-fn names(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, ReadError> {
-    let cannot = |source| ReadError { path: dir.to_owned(), source };
+fn names(dir: &ReadRoot, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, ReadError> {
+    let cannot = |source| ReadError { path: dir.to_path_buf(), source };
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir).map_err(cannot)? {
+    for entry in dir.list("").map_err(cannot)? {
         let name = entry.map_err(cannot)?.file_name();
         if is_wanted(&name.to_string_lossy()) {
             let not_text = |name| ReadError {

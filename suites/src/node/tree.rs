@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use flotilla_roots::ReadRoot;
+
 use super::script::OwnRunner;
 use crate::expectations::Vocabulary;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
 use crate::kit::shard::Sharding;
-use crate::syntax::read::read;
 use crate::v8::build::Build;
 use crate::v8::dialect::{BARE_TEST262, Detected, Dialect, Layout, Suites, Timeouts, Version};
 use crate::v8::facts::TreeFacts;
@@ -39,8 +40,7 @@ pub fn is_tree(root: &Path) -> bool {
 }
 
 /// Returns the version that the tree states, such as `18.20.4`.
-pub fn version(root: &Path) -> Option<String> {
-    let text = |file: &str| String::from_utf8(read(&root.join(file)).ok()?).ok();
+pub fn version(root: &ReadRoot) -> Option<String> {
     let of_header = |header: String| {
         let number = |part: &str| {
             let name = format!("NODE_{part}_VERSION");
@@ -52,8 +52,8 @@ pub fn version(root: &Path) -> Option<String> {
         Some(format!("{}.{}.{}", number("MAJOR")?, number("MINOR")?, number("PATCH")?))
     };
     let of_copy =
-        || Some(text("node_version.ts")?.split_once("version = \"")?.1.split_once('"')?.0.to_owned());
-    text(HEADER).and_then(of_header).or_else(of_copy)
+        || Some(root.text("node_version.ts")?.split_once("version = \"")?.1.split_once('"')?.0.to_owned());
+    root.text(HEADER).and_then(of_header).or_else(of_copy)
 }
 
 /// Returns the directories in which the options let the binary be, in the order in which they are tried, each with the

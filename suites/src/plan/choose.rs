@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::fs::{self, DirEntry};
+use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
 use crate::files::select::{Origin, Pattern, Selector};
@@ -70,7 +70,7 @@ impl<'a> SelectionContext<'a> {
         if let Some((kind, name)) = self.whole_tree() {
             return Ok(Selected {
                 selectors: self.selectors_of_whole_tree(name),
-                suites: kind.choose(self.run.root().to_owned(), name)?.into_iter().collect(),
+                suites: kind.choose(self.run.root().to_path_buf(), name)?.into_iter().collect(),
                 directories: BTreeSet::from([name.to_owned()]),
                 known: vec![name.to_owned()],
                 exclusions: self.exclusions(&BTreeSet::new(), &[])?,
@@ -312,7 +312,7 @@ impl<'a> SelectionContext<'a> {
             true => OpenError::Read { path: test_root.into(), source },
             false => OpenError::NoTestRoot(test_root.into()),
         };
-        let entries = fs::read_dir(test_root).map_err(cannot)?;
+        let entries = self.run.root().list(test_root).map_err(cannot)?;
         entries.map(|entry| entry.map_err(cannot)).collect()
     }
 
@@ -343,7 +343,7 @@ impl<'a> SelectionContext<'a> {
         let mut below: Vec<PathBuf> = others.map(|name| self.test_root.join(name)).collect();
         let (mut found, mut seen) = (Vec::new(), 0);
         while let Some(dir) = below.pop() {
-            for entry in fs::read_dir(&dir).into_iter().flatten().flatten() {
+            for entry in self.run.root().list(&dir).into_iter().flatten().flatten() {
                 seen += 1;
                 if seen > MOST_ENTRIES {
                     return found;

@@ -1,6 +1,5 @@
 //! Collects the inputs that another machine needs to run the tests of a tree.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Program};
@@ -32,6 +31,8 @@ pub struct Inputs {
     pub probes: Vec<Vec<String>>,
     /// True if any test needs an engine other than the built-in shell.
     pub native: bool,
+    /// The directories of the builds: absolute paths.
+    pub builds: Vec<PathBuf>,
 }
 
 /// A file outside the tree.
@@ -56,7 +57,7 @@ pub fn inputs(run: &RunFacts, suites: &[Suite]) -> Result<Inputs, Bound> {
     if run.options.coverage_dir.is_some() {
         return Err(Bound::Coverage);
     }
-    let mut inputs = Inputs::default();
+    let mut inputs = Inputs { builds: Vec::from_iter(run.build.dir.clone()), ..Inputs::default() };
     let mut dirs = Vec::new();
     let mut may_need_more = false;
     for suite in suites {
@@ -89,9 +90,21 @@ pub fn inputs(run: &RunFacts, suites: &[Suite]) -> Result<Inputs, Bound> {
 }
 
 impl Inputs {
+    /// Returns the inputs of a command that is no test, by the absolute paths of its programs.
+    pub fn of_programs(root: &Path, programs: Vec<PathBuf>) -> Self {
+        let (mut inputs, mut dirs) = (Self::default(), Vec::new());
+        for program in &programs {
+            match program.strip_prefix(root) {
+                Ok(inside) => inputs.engines.extend(with_what_it_loads(root, inside)),
+                Err(_) => drop(inputs.add_outside(program, &mut dirs)),
+            }
+        }
+        Self { programs, ..inputs }
+    }
+
     /// Adds the inputs of another product. Engines outside the tree get directories that this product does not use.
     pub(crate) fn merge(&mut self, other: Self) {
-        let Self { chosen, engines, outside, programs, probes, native } = other;
+        let Self { chosen, engines, outside, programs, probes, native, builds } = other;
         let number = |place: &Path| -> Option<usize> {
             let below = place.strip_prefix(Path::new(RESERVED).join(ENGINES)).ok()?;
             below.iter().next()?.to_str()?.parse().ok()
@@ -133,6 +146,7 @@ impl Inputs {
             }
         }
         self.native |= native;
+        self.builds.extend(builds);
         for paths in [&mut self.chosen, &mut self.engines] {
             paths.sort();
             paths.dedup();
@@ -194,7 +208,7 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
     let outdirs = [Some(run.options.outdir.as_path()), build];
     let first = |path: &Path| path.iter().next().map(std::ffi::OsStr::to_owned);
     let outdirs = outdirs.map(|dir| dir.and_then(first));
-    let entries = fs::read_dir(root).into_iter().flatten().flatten();
+    let entries = root.list("").into_iter().flatten().flatten();
     entries.filter_map(move |entry| {
         let name = entry.file_name();
         let kind = entry.file_type().ok()?;
@@ -222,7 +236,7 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
         file.is_file()
             && (is_library || is_beside || real_root.as_ref().is_some_and(|root| file.starts_with(root)))
     };
-    let beside = fs::read_dir(root.join(dir)).into_iter().flatten().flatten();
+    let beside = root.join(dir).read_dir().into_iter().flatten().flatten();
     let beside = beside
         .map(|entry| entry.file_name())
         .filter(|name| loaded(Path::new(name)) && real(&dir.join(name)).is_some_and(belongs))
@@ -232,6 +246,8 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use std::collections::BTreeSet;
     use std::sync::Arc;
 
@@ -268,7 +284,7 @@ mod tests {
 
     fn inputs(root: &Path, shell: Shell, command_prefix: &str) -> Result<Inputs, Bound> {
         let options = Options {
-            root: root.to_owned(),
+            root: root.into(),
             tests: vec!["webkit".into()],
             shell,
             command_prefix: command_prefix.into(),
@@ -375,7 +391,7 @@ mod tests {
         fs::write(root.join("test").join(suite).join("a.js"), "").unwrap();
         let runner = Some(Arc::new(PlainListRunner(root.to_owned())) as Arc<dyn ListRunner>);
         let options = Options {
-            root: root.to_owned(),
+            root: root.into(),
             tests: vec![suite.into()],
             shell,
             listings: Listings { runner, ..Listings::default() },
@@ -428,7 +444,7 @@ mod tests {
         }
         let inputs = |suite: &str| {
             let options = Options {
-                root: root.path().to_owned(),
+                root: root.path().into(),
                 tests: vec![suite.into()],
                 shell_dir: Some("bin".into()),
                 ..Options::default()

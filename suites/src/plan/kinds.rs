@@ -151,7 +151,7 @@ mod tests {
             fs::write(root.path().join(file), text).unwrap();
         }
         let features = vec!["-Temporal".into()];
-        let options = Options { root: root.path().to_owned(), features, ..Options::default() };
+        let options = Options { root: root.path().into(), features, ..Options::default() };
         Products::new(vec![Tree::open(options).unwrap()], Repeats::Once).unwrap()
     }
 

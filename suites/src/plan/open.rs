@@ -26,7 +26,6 @@ use crate::plan::shard::Members;
 use crate::plan::suite::Suite;
 use crate::plan::tree::Tree;
 use crate::plan::unused::file_warnings;
-use crate::syntax::read::read;
 use crate::v8::conflict::Conflicts;
 use crate::v8::dialect::Layout;
 use crate::v8::facts::{RunFacts, TreeFacts};
@@ -40,7 +39,7 @@ impl Tree {
     /// # Errors
     /// Any problem with these files or with the options; see [`OpenError::exit_code`].
     pub fn open(mut options: Options) -> Result<Self, OpenError> {
-        options.root = normalize(&options.root);
+        options.root = options.root.at(normalize(&options.root));
         let ground = ground(&options)?;
         if options.shard.is_some() && ground.detected.dialect.sharding != Sharding::Hash {
             // Where tests are dealt in turn, a test's shard depends on all others.
@@ -111,7 +110,7 @@ impl Description {
     /// # Errors
     /// Any problem with the build's configuration or the tree's tables.
     pub fn of(mut options: Options) -> Result<Self, OpenError> {
-        options.root = normalize(&options.root);
+        options.root = options.root.at(normalize(&options.root));
         // A description does not depend on the tables, so Python need not evaluate them.
         options.listings.runner = None;
         let ground = ground(&options)?;
@@ -297,7 +296,7 @@ fn expectations(
         let path = options.root.join(path);
         let unreadable =
             |source| OpenError::OptionFile { option: "--expectations", path: path.clone(), source };
-        let bytes = read(&path).map_err(unreadable)?;
+        let bytes = options.root.read(&path).map_err(unreadable)?;
         let shown = path.strip_prefix(&options.root).unwrap_or(&path);
         let mut file = given(shown, &with_bytes_shown(&bytes), &suites, reading)?;
         file.in_test262 = among.run.dialect.layout == Layout::Bare;

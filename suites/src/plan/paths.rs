@@ -106,7 +106,7 @@ mod tests {
     /// Returns the meaning of a path typed in `here`, as `suite: pattern`.
     fn means(root: &Path, here: &str, text: &str) -> Option<String> {
         let (test_root, here) = (root.join("test"), root.join(here));
-        let options = Options { root: root.to_owned(), ..Options::default() };
+        let options = Options { root: root.into(), ..Options::default() };
         let ground = TreeFacts::read(&options).unwrap();
         let run = Arc::new(RunFacts::new(options, ground).unwrap());
         let places = Places { root, test_root: &test_root, here: Some(&here), kinds: &kinds(&run) };

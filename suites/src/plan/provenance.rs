@@ -15,7 +15,6 @@ use crate::plan::instances::Listed;
 use crate::plan::suite::Suite;
 use crate::plan::test_files::TestFile;
 use crate::plan::tree::Tree;
-use crate::syntax::read::read;
 use crate::v8::tables::VARIANTS_FILE;
 
 /// What a tree says about one test, and where.
@@ -205,7 +204,7 @@ impl Explained<'_> {
         let of_source = |source: &SourceRule| {
             let conditions: Vec<&String> =
                 [&source.condition].into_iter().chain(&source.inner_conditions).collect();
-            let text = read(&self.tree.run.root().join(own.path_of(source))).unwrap_or_default();
+            let text = self.tree.run.root().read(own.path_of(source)).unwrap_or_default();
             MatchedRule {
                 rule: rule(&source.rule, &conditions).at(own.path_of(source), source.line),
                 says: says(source.outcomes, &source.flags),

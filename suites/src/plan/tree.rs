@@ -22,7 +22,6 @@ use crate::plan::skipped::SkippedIds;
 use crate::plan::suite::Suite;
 use crate::plan::test_files::{StartOrder, TestFile, TestFiles};
 use crate::plan::unused::unused_rules;
-use crate::syntax::read::read;
 use crate::v8::conflict::Conflicts;
 use crate::v8::facts::RunFacts;
 use crate::v8::tables::Variant;
@@ -185,7 +184,7 @@ impl Tree {
             Some(Source::File(path)) => path,
             None => PathBuf::new(),
         };
-        read(&path).map_err(|source| ReadError { path, source })
+        self.run.root().read(&path).map_err(|source| ReadError { path, source })
     }
 
     /// Returns where a test's source is; `None` if there is no such test.

@@ -71,7 +71,7 @@ impl Wanted {
 
 fn run_facts(options: &Options) -> Result<Arc<RunFacts>, OpenError> {
     let mut options = options.clone();
-    options.root = normalize(&options.root);
+    options.root = options.root.at(normalize(&options.root));
     let ground = ground(&options)?;
     Ok(Arc::new(RunFacts::new(options, ground)?))
 }

@@ -6,12 +6,10 @@
 //! | [`text`] | globs and shell words |
 //! | [`filter`] | the language of `--filter` |
 //! | `frontmatter` | test262's frontmatter: YAML, or the lines that V8's reader accepts |
-//! | `read` | reading regular files |
 //!
 //! Invariant: every text is either parsed or rejected with its position, and no recursion is deeper than a fixed limit.
 
 pub mod filter;
 pub mod frontmatter;
 pub mod python;
-pub mod read;
 pub mod text;

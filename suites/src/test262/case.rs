@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flotilla_messages::judge::HarnessReport;
 use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase, WarmRun};
+use flotilla_roots::ReadRoot;
 
 use super::choice::imports;
 use super::frontmatter::Frontmatter;
@@ -113,7 +114,7 @@ impl TestSource {
     ///
     /// # Errors
     /// As [`Self::harness`].
-    pub fn half(&self, host: &Host, strict: bool, root: &Path) -> Result<Option<StrictHalf>, String> {
+    pub fn half(&self, host: &Host, strict: bool, root: &ReadRoot) -> Result<Option<StrictHalf>, String> {
         let Some(goal) = host.goal(&self.matter) else { return Ok(None) };
         let negative = self.matter.negative.as_ref();
         let file = goal.file(negative.is_some_and(|negative| negative.phase == Phase::Parse));
@@ -309,7 +310,7 @@ mod tests {
     }
 
     fn half(source: &TestSource, host: &Host, strict: bool) -> StrictHalf {
-        source.half(host, strict, Path::new("/")).unwrap().unwrap()
+        source.half(host, strict, &Path::new("/").into()).unwrap().unwrap()
     }
 
     #[test]

@@ -1,14 +1,13 @@
 //! Which tests are selected: by path and by feature.
 
-use std::fs;
 use std::path::Path;
 
 use flotilla_messages::case::normalize;
+use flotilla_roots::ReadRoot;
 
 use super::frontmatter::Frontmatter;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kit::error::OpenError;
-use crate::syntax::read::read;
 use crate::syntax::text::glob::Glob;
 use crate::v8::dialect::TEST262 as SUITE;
 use flotilla_messages::nearest::nearest;
@@ -70,7 +69,7 @@ impl FeatureFilter {
     ///
     /// # Errors
     /// A feature that `features.txt` does not list, or a `features.txt` that cannot be read.
-    pub fn read(root: &Path, lists: &[String]) -> Result<Self, OpenError> {
+    pub fn read(root: &ReadRoot, lists: &[String]) -> Result<Self, OpenError> {
         let mut filter = Self::default();
         let words =
             || lists.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|word| !word.is_empty());
@@ -78,7 +77,7 @@ impl FeatureFilter {
             return Ok(filter);
         }
         let path = root.join(FEATURES);
-        let text = read(&path).map_err(|source| OpenError::Read { path, source })?;
+        let text = root.read(&path).map_err(|source| OpenError::Read { path, source })?;
         let text = String::from_utf8_lossy(&text);
         let known: Vec<&str> = known_features(&text).collect();
         for word in words() {
@@ -119,9 +118,9 @@ fn known_features(text: &str) -> impl Iterator<Item = &str> {
 const FIXTURE: &str = "_FIXTURE";
 
 /// Returns the files that a test may import: the fixtures in its directory, and itself. Paths are relative to the root.
-pub(crate) fn imports(root: &Path, test: &str) -> Vec<String> {
+pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
     let Some((dir, _)) = test.rsplit_once('/') else { return Vec::new() };
-    let entries = fs::read_dir(root.join(dir)).into_iter().flatten().flatten();
+    let entries = root.list(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let mut found: Vec<String> =
         names.filter(|name| name.contains(FIXTURE)).map(|name| format!("{dir}/{name}")).collect();
@@ -132,6 +131,8 @@ pub(crate) fn imports(root: &Path, test: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::v8::dialect::{has_harness, looks_like_test262 as looks_like};
 
@@ -194,7 +195,7 @@ mod tests {
         let root = tree();
         let filter = |lists: &[&str]| {
             let lists: Vec<String> = lists.iter().map(|list| (*list).to_owned()).collect();
-            FeatureFilter::read(root.path(), &lists)
+            FeatureFilter::read(&root.path().into(), &lists)
         };
         let refuses = |filter: &FeatureFilter, features: &[&str]| {
             let features = features.iter().map(|feature| (*feature).to_owned()).collect();
@@ -214,7 +215,7 @@ mod tests {
     fn a_test_may_import_fixtures_and_itself() {
         let root = tree();
         assert_eq!(
-            imports(root.path(), "test/built-ins/Array/length.js"),
+            imports(&root.path().into(), "test/built-ins/Array/length.js"),
             ["test/built-ins/Array/b_FIXTURE.js", "test/built-ins/Array/length.js"]
         );
     }

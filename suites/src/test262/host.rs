@@ -14,7 +14,6 @@ use super::frontmatter::Frontmatter;
 use super::template::{Filling, Piece, argument, filled, has_harness, pieces};
 use crate::kind::EMPTY;
 use crate::kit::error::HostError;
-use crate::syntax::read::read;
 
 macro_rules! kind {
     ($kind:literal) => {
@@ -138,10 +137,10 @@ impl Host {
             return Self::parse(kind, text, |_| Ok((*prelude).to_owned()));
         }
         let path = Path::new(name);
-        match read(path) {
+        match flotilla_roots::read(path) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes), |prelude| {
                 let path = path.with_file_name(prelude);
-                let bytes = read(&path).map_err(|source| HostError::Read { path, source })?;
+                let bytes = flotilla_roots::read(&path).map_err(|source| HostError::Read { path, source })?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {

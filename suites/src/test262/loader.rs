@@ -13,7 +13,6 @@ use crate::files::select::Pattern;
 use crate::kind::opening::Typed;
 use crate::kind::{Candidate, Loader, Opened, Opening, VariantChoice};
 use crate::kit::error::{HostError, OpenError};
-use crate::syntax::read::read_if_there;
 use crate::v8::dialect::{Layout, SuiteRules, TEST262, looks_like_test262};
 use crate::v8::facts::{D8, RunFacts};
 use crate::v8::runner_source::SuiteConfig;
@@ -38,7 +37,10 @@ impl Test262Loader {
     fn open(&self, rules: &SuiteRules, opening: &Opening<'_>) -> Result<Opened, OpenError> {
         let run = &self.run;
         let path = opening.dir.path().join(format!("{}.status", opening.name));
-        let bytes = read_if_there(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes = run
+            .root()
+            .read_if_there(&path)
+            .map_err(|source| OpenError::Read { path: path.clone(), source })?;
         // A checkout has no status file, unless a user wrote down what their engine does.
         let bytes = bytes.unwrap_or_else(|| b"[]".to_vec());
         let shown = path.strip_prefix(run.root()).unwrap_or(&path);
@@ -81,7 +83,7 @@ impl Loader for Test262Loader {
     }
 
     fn recognizes(&self, dir: &Path, _: &str) -> bool {
-        self.whole_tree().is_some() && dir == self.run.root()
+        self.whole_tree().is_some() && dir == self.run.root().as_ref()
     }
 
     fn whole_tree(&self) -> Option<&'static str> {

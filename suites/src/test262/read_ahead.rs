@@ -10,12 +10,12 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use flotilla_messages::{Negative, Phase};
+use flotilla_roots::ReadRoot;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, fstat, fstatfs, open, statat};
 
 use super::frontmatter::Frontmatter;
 use crate::kit::cache_file::{hash, load, save, stamp};
 use crate::kit::parallel::map_in_parallel;
-use crate::syntax::read::read;
 
 /// Fewer tests are read sooner than the file.
 const FEWEST: usize = 256;
@@ -37,11 +37,12 @@ pub struct ReadAhead {
 impl ReadAhead {
     /// Reads the tests `NAME.js` in `dir`, except those that a file in `cache` knows. `texts` are searched for in their
     /// sources. Tests that cannot be read are left out: reading them alone reports why.
-    pub fn new(dir: &Path, names: &[&str], texts: &[&str], cache: Option<&Path>) -> Self {
+    pub fn new(dir: &ReadRoot, names: &[&str], texts: &[&str], cache: Option<&Path>) -> Self {
         if names.len() < FEWEST {
             return Self::default();
         }
-        let file = cache.map(|cache| cache.join(hash((dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
+        let file =
+            cache.map(|cache| cache.join(hash((&**dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
         let text = file.as_deref().and_then(load).unwrap_or_default();
         let mut all = Self { lines: HashMap::with_capacity(names.len()), text: String::new() };
         all.extend(text);
@@ -131,7 +132,7 @@ impl OpenDirectory {
 
 /// Returns `known` if it is valid, or else reads the test, which is `file` below `dir`.
 fn facts<'a>(
-    dir: &Path,
+    dir: &ReadRoot,
     file: &str,
     opened: &mut OpenDirectory,
     known: Option<&'a str>,
@@ -143,7 +144,7 @@ fn facts<'a>(
     {
         return Some(known.into());
     }
-    let source = read(&dir.join(file)).ok()?;
+    let source = dir.read(file).ok()?;
     let found: Vec<&str> = texts
         .iter()
         .copied()
@@ -187,7 +188,13 @@ mod tests {
     use super::*;
 
     fn facts<'a>(path: &Path, known: Option<&'a str>, texts: &[&str]) -> Option<Cow<'a, str>> {
-        super::facts(Path::new("/"), &path.to_str()?[1..], &mut OpenDirectory::default(), known, texts)
+        super::facts(
+            &Path::new("/").into(),
+            &path.to_str()?[1..],
+            &mut OpenDirectory::default(),
+            known,
+            texts,
+        )
     }
 
     #[test]

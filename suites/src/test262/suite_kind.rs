@@ -14,7 +14,6 @@ use crate::kind::{
     Bound, EMPTY, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
-use crate::syntax::read::read;
 
 /// The file extension of tests, with the dot.
 const EXTENSION: &str = ".js";
@@ -30,7 +29,7 @@ impl SuiteKind for Arc<Test262Suite> {
             let key = FileKey { dir: 0, extension: 0, utf8: file.utf8 };
             visit(file.name, TestKey(key.pack()));
         };
-        walk(&self.tests_dir(), &self.walk, enter, visit, warnings)
+        walk(&self.run.root().at(self.tests_dir()), &self.walk, enter, visit, warnings)
     }
 
     fn variants(&self) -> &VariantChoice {
@@ -69,7 +68,9 @@ impl SuiteKind for Arc<Test262Suite> {
     fn read_ahead(&self, names: &[&str]) {
         let cache = self.run.options.cache.as_ref().map(|cache| cache.join("frontmatter"));
         let texts = Test262Prepared::texts(&self.host);
-        self.ahead.get_or_init(|| ReadAhead::new(&self.tests_dir(), names, &texts, cache.as_deref()));
+        self.ahead.get_or_init(|| {
+            ReadAhead::new(&self.run.root().at(self.tests_dir()), names, &texts, cache.as_deref())
+        });
     }
 
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
@@ -81,7 +82,8 @@ impl SuiteKind for Arc<Test262Suite> {
             return Ok(Box::new(Test262Prepared::new(self, test.name, file, matter, texts.as_bytes())));
         }
         let path = self.run.root().join(&file);
-        let source = read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        let source =
+            self.run.root().read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         Ok(Box::new(Test262Prepared::read(self, test.name, file, &source)?))
     }
 

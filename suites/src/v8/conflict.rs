@@ -207,7 +207,7 @@ mod tests {
             pairs.iter().map(|(k, v)| ((*k).into(), v.iter().map(|f| (*f).into()).collect())).collect()
         };
         let mut tables =
-            Tables::read(std::path::Path::new("/nonexistent"), &V9_2, Framework::Standard).unwrap();
+            Tables::read(&std::path::Path::new("/nonexistent").into(), &V9_2, Framework::Standard).unwrap();
         tables.variants = vec![
             Variant { name: "stress".into(), flags: vec!["--no-lift".into()] },
             Variant { name: "x".into(), flags: Vec::new() },

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Expectation, Judge, Outcome, Program};
+use flotilla_roots::ReadRoot;
 
 use super::build::{Build, config_of};
 use super::dialect::{Detected, Dialect, Layout, Predictable, Property, detect, has_harness};
@@ -42,13 +43,13 @@ impl TreeFacts {
     /// # Errors
     /// A problem with the build's configuration or the tree's tables, or a test262 checkout without its harness.
     pub fn read(options: &Options) -> Result<Self, OpenError> {
-        let root = options.root.as_path();
+        let root = &options.root;
         let has_runner = root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
         // Without a runner in the tree, the build's configuration may show the version.
         let config = if has_runner { None } else { config_of(options) };
         let detected = detect(root, config.as_deref());
         if detected.dialect.layout == Layout::Bare && !has_harness(root) {
-            return Err(OpenError::NoHarness(root.into()));
+            return Err(OpenError::NoHarness(root.to_path_buf()));
         }
         let build = Build::read(options, &detected.dialect, detected.newer)?;
         let tables = if detected.newer && has_runner {
@@ -135,7 +136,7 @@ impl RunFacts {
     }
 
     /// Returns the tree's root.
-    pub fn root(&self) -> &Path {
+    pub fn root(&self) -> &ReadRoot {
         &self.options.root
     }
 

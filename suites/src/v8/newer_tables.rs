@@ -5,8 +5,8 @@
 //! replaced by that of an older version: it is empty, and results are doubtful too.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
+use flotilla_roots::ReadRoot;
 use serde::Deserialize;
 
 use super::dialect::Dialect;
@@ -149,7 +149,7 @@ impl TableReader {
     }
 
     /// Reads the files as text. `reason` says why Python has not evaluated them.
-    fn from_text(root: &Path, reason: &str) -> Self {
+    fn from_text(root: &ReadRoot, reason: &str) -> Self {
         let mut reader = Self {
             factors: runner_source::factors(root),
             status_words: runner_source::status_words(root),

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_roots::ReadRoot;
+
 use crate::kit::error::OpenError;
 use crate::syntax::python::{Module, ModuleValue};
-use crate::syntax::read::read;
 
 /// Names with lists of strings, in source order.
 pub type Lists = Vec<(String, Vec<String>)>;
@@ -49,9 +50,9 @@ impl TableFile {
     ///
     /// # Errors
     /// As [`Tables::read`](super::tables::Tables::read).
-    pub(super) fn open(root: &Path, name: &str) -> Result<Self, OpenError> {
+    pub(super) fn open(root: &ReadRoot, name: &str) -> Result<Self, OpenError> {
         let path = root.join(name);
-        let (module, exists) = match read(&path) {
+        let (module, exists) = match root.read(&path) {
             // Messages name the file relative to the root, as people in the tree do.
             Ok(bytes) => {
                 let text = String::from_utf8(bytes)

@@ -3,8 +3,6 @@
 //! They are read from the tree's own `tools/testrunner`. Up to V8 13.8 they are literals, and missing ones come from the
 //! dialect. For later trees, see `newer_tables`.
 
-use std::path::Path;
-
 use crate::kit::error::OpenError;
 use crate::kit::options::Framework;
 use crate::syntax::python::ModuleValue;
@@ -13,6 +11,7 @@ use crate::v8::runner_source::{self, StatusWords};
 use crate::v8::table_file::TableFile;
 pub use crate::v8::table_file::{Lists, Variant};
 use flotilla_messages::nearest::nearest;
+use flotilla_roots::ReadRoot;
 
 /// The tables of variants, groups and flags of a tree.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -92,7 +91,7 @@ impl Tables {
     ///
     /// # Errors
     /// A file of the tree that exists but cannot be read, or a table of an unexpected shape.
-    pub fn read(root: &Path, dialect: &Dialect, framework: Framework) -> Result<Self, OpenError> {
+    pub fn read(root: &ReadRoot, dialect: &Dialect, framework: Framework) -> Result<Self, OpenError> {
         if dialect.layout == Layout::PerMode {
             return Self::read_classic(root, dialect);
         }
@@ -135,7 +134,7 @@ impl Tables {
 
     /// Reads the tables of a tree of V8 3 to 6.5. They are in `run-tests.py`. Variants are in `testsuite.py` from 2014
     /// on, and in `variants.py` from 2016 on.
-    fn read_classic(root: &Path, dialect: &Dialect) -> Result<Self, OpenError> {
+    fn read_classic(root: &ReadRoot, dialect: &Dialect) -> Result<Self, OpenError> {
         let variants = match TableFile::open(root, VARIANTS_FILE)? {
             own if own.exists => own,
             _ => TableFile::open(root, TEST_SUITE)?,
@@ -233,7 +232,7 @@ impl Tables {
 ///
 /// # Errors
 /// As [`Tables::read`].
-pub fn feature_flags(suite_root: &Path, dialect: &Dialect) -> Result<Vec<(String, String)>, OpenError> {
+pub fn feature_flags(suite_root: &ReadRoot, dialect: &Dialect) -> Result<Vec<(String, String)>, OpenError> {
     const SHAPE: &str = "a dictionary from features to flags";
     let source = TableFile::open(suite_root, "testcfg.py")?;
     let Some(found) = source.get("FEATURE_FLAGS")? else {
@@ -253,7 +252,7 @@ pub fn feature_flags(suite_root: &Path, dialect: &Dialect) -> Result<Vec<(String
 ///
 /// # Errors
 /// As [`Tables::read`].
-pub fn skipped_features(suite_root: &Path) -> Result<Vec<String>, OpenError> {
+pub fn skipped_features(suite_root: &ReadRoot) -> Result<Vec<String>, OpenError> {
     Ok(TableFile::open(suite_root, "testcfg.py")?.strings("SKIPPED_FEATURES")?.unwrap_or_default())
 }
 
@@ -320,7 +319,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let tables = Tables::read(root.path(), &V9_2, Framework::Standard);
+        let tables = Tables::read(&root.path().into(), &V9_2, Framework::Standard);
         (root, tables)
     }
 
@@ -387,7 +386,7 @@ mod tests {
     fn the_runners_flags_depend_on_the_framework() {
         let flags = |files: &[(&str, &str)], framework| {
             let (root, _) = tree(files);
-            Tables::read(root.path(), &V9_2, framework).unwrap().runner_flags
+            Tables::read(&root.path().into(), &V9_2, framework).unwrap().runner_flags
         };
         let both = "DEFAULT_FLAGS = {'standard_runner': ['--s'], 'num_fuzzer': ['--f']}\n";
         assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::Standard), ["--s"]);

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_roots::ReadRoot;
 
 use super::batches::{Batcher, FileBatch};
 use super::error::ScanError;
@@ -18,8 +19,9 @@ use super::watched::ScannedFile;
 /// The files and directories to send.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
-    /// The root of the tests. Places in the tree are relative to it.
-    pub root: PathBuf,
+    /// The root of the tests. Places in the tree are relative to it. If it is confined, nothing is sent that it does not
+    /// allow, whichever links a test makes meanwhile.
+    pub root: ReadRoot,
     /// Files and directories below the root, relative to it. An empty path selects everything. A file may be selected
     /// several times.
     pub chosen: Vec<PathBuf>,
@@ -59,7 +61,7 @@ pub fn scan_in_batches(
     cache: &mut StatCache,
     take: &(dyn Fn(FileBatch) + Sync),
 ) -> Result<Tree, ScanError> {
-    let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&selection.root))?;
+    let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&*selection.root))?;
     let base = Base { root: root.clone(), place: PathBuf::new(), is_placed: false };
     let mut starts = Vec::new();
     for place in outermost(&selection.chosen)? {
@@ -76,7 +78,7 @@ pub fn scan_in_batches(
     let withheld = selection.withheld.iter().flat_map(fs::metadata).map(|meta| Stat::of(&meta)).collect();
 
     let (mut leaves, mut found, mut links) = (Vec::new(), Vec::new(), Vec::new());
-    for directory in walk(&starts, cache, withheld, &Batcher::new(take))? {
+    for directory in walk(&selection.root, &starts, cache, withheld, &Batcher::new(take))? {
         leaves.push((directory.place, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);
@@ -98,7 +100,7 @@ pub fn scan_in_batches(
     let mut scanned = Vec::with_capacity(all().count());
     scanned.extend(found.into_iter().flatten().map(|found| found.file));
     scanned.extend(linked(links, &scanned));
-    Ok(Tree { root, directories, files, counts, unsent, scanned })
+    Ok(Tree { on_disk: selection.root.clone(), root, directories, files, counts, unsent, scanned })
 }
 
 /// Returns the first file of each blob, and the counts of all files.

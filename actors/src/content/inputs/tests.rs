@@ -27,7 +27,7 @@ impl Files {
 
     fn choose(&self, chosen: &[&str]) -> Selection {
         let chosen = chosen.iter().map(PathBuf::from).collect();
-        Selection { root: self.path(""), chosen, ..Selection::default() }
+        Selection { root: self.path("").into(), chosen, ..Selection::default() }
     }
 
     fn scan(&self, chosen: &[&str]) -> Result<Tree, ScanError> {

@@ -8,16 +8,19 @@ use std::path::{Component, Path, PathBuf};
 use bytes::Bytes;
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
 use flotilla_messages::port::work::LARGE_BLOB;
+use flotilla_roots::ReadRoot;
 
 use super::error::ScanError;
 use super::unsent::UnsentInputs;
 use super::watched::ScannedFile;
 
 /// The files of a run as a Merkle tree.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Tree {
     /// The digest of the root directory, which names the whole tree.
     pub root: Digest,
+    /// The directory that was scanned.
+    pub on_disk: ReadRoot,
     /// The encoded directories, by digest.
     pub directories: BTreeMap<Digest, Vec<u8>>,
     /// The files from which blobs can be read, by digest. For equal files, there is only one.

@@ -13,8 +13,8 @@ use std::sync::{Mutex, PoisonError};
 use bytes::{Bytes, BytesMut};
 use flotilla_messages::file_times::is_settled;
 use flotilla_messages::inputs::{EntryKind, FileMode, Name};
+use flotilla_roots::ReadRoot;
 use rayon::Scope;
-use rustix::fs::{Mode, OFlags};
 
 use super::batches::Batcher;
 use super::error::ScanError;
@@ -83,12 +83,14 @@ pub(super) struct FoundFile {
 /// # Errors
 /// The first [`ScanError`] in that order.
 pub(super) fn walk(
+    root: &ReadRoot,
     starts: &[Start],
     cache: &StatCache,
     withheld: Vec<Stat>,
     batcher: &Batcher<'_>,
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
+        root,
         cache,
         withheld,
         batcher,
@@ -112,6 +114,7 @@ type Position = (PathBuf, PathBuf);
 
 /// What the threads of a walk share.
 struct Walk<'a> {
+    root: &'a ReadRoot,
     cache: &'a StatCache,
     withheld: Vec<Stat>,
     batcher: &'a Batcher<'a>,
@@ -128,7 +131,7 @@ impl Walk<'_> {
             (Ok(meta), _) if meta.is_dir() => return self.directory(path, place, base, scope),
             (Ok(meta), Some((parent, name))) => {
                 let mut found = FoundDirectory { place: parent.into(), ..FoundDirectory::default() };
-                self.add(&mut found, name, Location::of(path), meta.file_type(), base).map(|()| found)
+                self.add_alone(&mut found, name, path, meta.file_type(), base).map(|()| found)
             }
             (Ok(_), None) => Err(ScanError::Outside(place.clone())),
             (Err(error), _) => Err(ScanError::io(path)(error)),
@@ -142,7 +145,7 @@ impl Walk<'_> {
             return;
         }
         let empty = || FoundDirectory { place: place.into(), ..FoundDirectory::default() };
-        let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
+        let (directories, mut others): (Vec<_>, Vec<_>) = match list(self.root, path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
             Err(error) => return self.keep((place.into(), PathBuf::new()), Err(ScanError::io(path)(error))),
         };
@@ -177,9 +180,7 @@ impl Walk<'_> {
         entries: &[(OsString, FileType)],
         base: &Base,
     ) -> Result<FoundDirectory, ScanError> {
-        let opened =
-            rustix::fs::open(path, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
-        let directory = opened.map_err(|error| ScanError::io(path)(error.into()))?;
+        let directory = self.root.open_any(path).map_err(ScanError::io(path))?;
         to.leaves.reserve(entries.len());
         to.files.reserve(entries.len());
         for (name, kind) in entries {
@@ -190,6 +191,33 @@ impl Walk<'_> {
         self.batcher
             .add(to.files.iter().filter_map(|found| Some((found.file.digest, found.content.as_ref()?))));
         Ok(to)
+    }
+
+    /// Adds a start that is no directory.
+    fn add_alone(
+        &self,
+        to: &mut FoundDirectory,
+        name: &OsStr,
+        path: &Path,
+        kind: FileType,
+        base: &Base,
+    ) -> Result<(), ScanError> {
+        let parent = fs::canonicalize(path.parent().unwrap_or(path)).map_err(ScanError::io(path))?;
+        let own_name = Path::new(path.file_name().unwrap_or_default());
+        if parent.starts_with(self.root) {
+            let directory = self.root.open_any(&parent).map_err(ScanError::io(path))?;
+            return self.add(
+                to,
+                name,
+                Location { directory: directory.as_fd(), name: own_name, path },
+                kind,
+                base,
+            );
+        }
+        // A file outside may be allowed without its directory. No confined test can change the path to it.
+        let real = parent.join(own_name);
+        self.root.check(&real).map_err(ScanError::io(path))?;
+        self.add(to, name, Location { path, ..Location::of(&real) }, kind, base)
     }
 
     /// Adds an entry that is no directory. `name` is its name in the tree.
@@ -262,9 +290,9 @@ impl Walk<'_> {
 }
 
 /// Returns the entries of a directory, sorted by name, without [`LEFT_OUT`].
-fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
+fn list(root: &ReadRoot, path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
     let mut entries = Vec::new();
-    for entry in fs::read_dir(path)? {
+    for entry in root.list(path)? {
         let entry = entry?;
         let name = entry.file_name();
         if !LEFT_OUT.iter().any(|left_out| name == *left_out) {

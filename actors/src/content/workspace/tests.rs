@@ -44,7 +44,7 @@ impl Peer {
 
     fn scan(&self) -> Tree {
         let selection =
-            Selection { root: self.client(""), chosen: vec![PathBuf::new()], ..Selection::default() };
+            Selection { root: self.client("").into(), chosen: vec![PathBuf::new()], ..Selection::default() };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }
 

@@ -17,6 +17,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `protocol` | [`HostSetup`], orders and events |
+//! | `listing` | [`list_confined`], for a command that lists tests |
 //! | `handle` | [`JobHost`], the owner's side |
 //! | `detect` | finds out how well this machine can confine tests |
 //! | `main` | the start of both processes |
@@ -26,6 +27,7 @@
 
 mod detect;
 mod handle;
+mod listing;
 mod main;
 mod probes;
 mod protocol;
@@ -34,6 +36,7 @@ mod supervisor;
 
 pub use detect::{BestConfinement, detect};
 pub use handle::{HostOwner, JobHost};
+pub use listing::list_confined;
 pub use main::main;
 pub use probes::probe_failure;
 pub use protocol::HostSetup;

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::io::{self, Read};
 use std::num::NonZeroUsize;
+use std::path::Path;
 use std::time::SystemTime;
 
 use bytes::BytesMut;
@@ -17,7 +18,7 @@ use crate::execution::confine::Confinement;
 use crate::execution::limits::{Cgroup, JobLimits};
 use crate::execution::marker::RunId;
 use crate::execution::pool::ClientPaths;
-use crate::execution::process::PrintedTo;
+use crate::execution::process::{Launcher, PrintedTo};
 
 /// The capacity of a pipe in bytes.
 pub(super) const PIPE: usize = 64 << 10;
@@ -82,6 +83,14 @@ impl HostSetup {
             probes: Vec::new(),
             trials: Vec::new(),
         }
+    }
+
+    /// Returns the setup of a job host for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
+    pub(crate) fn of_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
+        confinement.write.push(tmp.into());
+        let mut env = launcher.env().to_vec();
+        env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.into())));
+        Self { root: launcher.root().as_os_str().into(), scratch: tmp.into(), env, ..Self::bare(confinement) }
     }
 
     /// Returns the job's cgroup, if it gets one.

@@ -12,6 +12,7 @@ use bytes::BytesMut;
 use flotilla_messages::TestName;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
+use flotilla_roots::ReadRoot;
 use tokio::sync::Notify;
 
 use super::protocol::{HostEvent, HostOrder, HostSetup, PIPE, read_frame};
@@ -22,6 +23,8 @@ use crate::execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials}
 use crate::execution::process::{Launcher, OutputViewer, PrintedTo};
 use crate::kit::DiskSpace;
 
+/// The size of the largest file of a client that is read, in MiB: expected output, or a part of a generated file.
+const MAX_CLIENT_FILE_MIB: u64 = 16;
 /// How long an event may wait for others. Waking the owner for each one would slow short tests down.
 const BATCH_TIME: Duration = Duration::from_millis(10);
 /// The maximum time for killed tests to end.
@@ -39,11 +42,16 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
     let outbox = Arc::new(Outbox { state, jobs: setup.jobs.get(), unsent: Notify::new() });
     let for_trials = Arc::clone(&outbox);
     let disk = setup.confinement.write.first().cloned().zip(setup.limits.map(|limits| limits.free_disk));
+    let root = match setup.client {
+        Some(_) => ReadRoot::confined(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
+        // The sandbox hides what a link may not lead to.
+        None => setup.root.into(),
+    };
     let pool_setup = Setup {
         // Without it, processes that leave their test's group live until the job ends.
         orphans: Orphans::adopt(&setup.run).ok(),
         run: setup.run,
-        launcher: Launcher::new(setup.root.into(), setup.env).enter_root()?,
+        launcher: Launcher::new(root, setup.env).enter_root()?,
         builtin: setup.builtin,
         output_cap: setup.output_cap,
         memory: setup.memory,

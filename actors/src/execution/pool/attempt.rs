@@ -14,7 +14,6 @@ use super::residents::can_fork;
 use super::scratch_dir::ScratchDir;
 use super::serial_lock::SerialLock;
 use super::surroundings::Surroundings;
-use super::tree_file::TreeFiles;
 use super::warming::{self, warm_run};
 use crate::execution::executor::{Failed, Judged, LeaseId, LeaseResult};
 use crate::execution::process::{Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Worker};
@@ -98,7 +97,6 @@ fn run_case(
 ) -> LeaseResult {
     let setup = &control.setup;
     let root = setup.launcher.root();
-    let files = TreeFiles { root, of_client: setup.client.is_some() };
     // The client must not see paths of this machine.
     let rewritten = |reason: String| match &setup.client {
         Some(client) => client.rewrite_text(reason),
@@ -119,12 +117,12 @@ fn run_case(
         }
         Some(Err(reason)) => return LeaseResult::Failed(Box::new(Failed::of(case, reason))),
     }
-    let (expected, unreadable) = match expected(&case, files, setup.writes_expected) {
+    let (expected, unreadable) = match expected(&case, root, setup.writes_expected) {
         Ok(expected) => (expected, None),
         Err(reason) => (None, Some(rewritten(reason))),
     };
-    let compiled = case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
-    let surroundings = |it| Ok((it, Surroundings::new(&case, (lease, isolated), setup, scratch_dir, files)?));
+    let compiled = case.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, root)).transpose();
+    let surroundings = |it| Ok((it, Surroundings::new(&case, (lease, isolated), setup, scratch_dir, root)?));
     let (compiled, surroundings) = match compiled.and_then(surroundings) {
         Ok(both) => both,
         Err(error) => {
@@ -152,7 +150,7 @@ fn run_case(
             control.oom_kills.explain(&output, &mut judgement);
             let run_trial = |trial: &TestCase| {
                 let compiled =
-                    trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, files)).transpose();
+                    trial.recipe.as_deref().map(|recipe| scratch_dir.put(recipe, root)).transpose();
                 let compiled = compiled.map_err(|error| rewritten(error.to_string()))?;
                 let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
                 let launch = Launch { argv: &argv, ..launch };

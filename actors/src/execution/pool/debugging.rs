@@ -12,7 +12,6 @@ use rustix::process::getpgrp;
 use signal_hook::consts::{SIGINT, SIGQUIT};
 
 use super::scratch_dir::{ScratchDir, ScratchError};
-use super::tree_file::TreeFiles;
 use crate::execution::executor::LeaseId;
 use crate::execution::marker::RunId;
 use crate::execution::process::{Launch, Launcher, ProcessError};
@@ -64,8 +63,7 @@ pub fn debug(
     let scratch = scratch::of(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     let recipe = case.recipe.take();
-    let files = TreeFiles { root: launcher.root(), of_client: false };
-    let compiled = recipe.map(|recipe| scratch_dir.put(&recipe, files)).transpose()?;
+    let compiled = recipe.map(|recipe| scratch_dir.put(&recipe, launcher.root())).transpose()?;
     case.prefix.splice(..0, debugger.iter().cloned());
     let marker = run.value(LeaseId(0));
     if let Some(setup) = &case.setup {

@@ -8,10 +8,11 @@ use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{
     Judgement, Outcome, Output, SetupCommand, TestCase, judge, shell_words, untrusted_lines,
 };
+use flotilla_roots::ReadRoot;
 
 use super::client_paths::ClientPaths;
 use super::origins::name_origins;
-use super::tree_file::TreeFiles;
+use super::tree_file::read_tree_file;
 
 /// The number of lines of each stream of a setup command that explain its failure.
 const SETUP_LINES: usize = 20;
@@ -23,7 +24,7 @@ pub struct RunEvidence<'a> {
     /// The content of its expected file.
     pub expected: Option<&'a [u8]>,
     /// The root of the tree on this machine.
-    pub root: &'a Path,
+    pub root: &'a ReadRoot,
     /// The path of the file that was made for the test.
     pub compiled: Option<&'a Path>,
     /// The paths of the client, if the tree is a client's. The output has them already.
@@ -38,13 +39,7 @@ impl RunEvidence<'_> {
         let Self { case, expected, root, compiled, client, cap } = *self;
         judge::remove_reports(&case.judge, &mut output);
         if let (Some(recipe), Some(compiled)) = (&case.recipe, compiled) {
-            name_origins(
-                &mut output,
-                recipe,
-                compiled,
-                TreeFiles { root, of_client: client.is_some() },
-                client,
-            );
+            name_origins(&mut output, recipe, compiled, root, client);
         }
         let difference = difference(case, &output, &judgement, expected);
         [&mut output.stdout, &mut output.stderr].into_iter().for_each(|it| it.cut_to(cap));
@@ -52,20 +47,12 @@ impl RunEvidence<'_> {
     }
 }
 
-/// Reads a file of this machine's own tree that a test case names.
-///
-/// # Errors
-/// It cannot be read, is not a regular file, or has more than 64 MiB.
-pub fn read_tree_file(path: &Path) -> io::Result<Vec<u8>> {
-    TreeFiles { root: Path::new("/"), of_client: false }.read(path)
-}
-
 /// Reads the expected file of a test from this machine's own tree, if it has one.
 ///
 /// # Errors
 /// Why it cannot be read: see [`LeaseResult::of_run`](crate::execution::executor::LeaseResult::of_run).
-pub fn expected_output(case: &TestCase, root: &Path) -> Result<Option<Vec<u8>>, String> {
-    expected(case, TreeFiles { root, of_client: false }, false)
+pub fn expected_output(case: &TestCase, root: &ReadRoot) -> Result<Option<Vec<u8>>, String> {
+    expected(case, root, false)
 }
 
 /// Says why the tests of a setup command that has failed with this output cannot run.
@@ -114,12 +101,12 @@ fn difference(
 /// Reads the expected file. With `may_lack_it`, a missing file counts as an empty one.
 pub(super) fn expected(
     case: &TestCase,
-    files: TreeFiles<'_>,
+    root: &ReadRoot,
     may_lack_it: bool,
 ) -> Result<Option<Vec<u8>>, String> {
     let Some(file) = &case.expected_file else { return Ok(None) };
-    let path = file.resolve(files.root);
-    match files.read(path.as_ref()) {
+    let path = file.resolve(root);
+    match read_tree_file(root, path.as_ref()) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => Ok(Some(Vec::new())),
         Err(error) => {

@@ -5,9 +5,10 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use flotilla_messages::{Captured, Output, Recipe};
+use flotilla_roots::ReadRoot;
 
 use super::client_paths::ClientPaths;
-use super::tree_file::TreeFiles;
+use super::tree_file::read_tree_file;
 
 /// Replaces places such as `COMPILED:12` in the output by the tree's own file and line. `compiled` is the path of the file
 /// that was put together; if there is a `client`, the output has its paths already.
@@ -15,7 +16,7 @@ pub(super) fn name_origins(
     output: &mut Output,
     recipe: &Recipe,
     compiled: &Path,
-    files: TreeFiles<'_>,
+    root: &ReadRoot,
     client: Option<&ClientPaths>,
 ) {
     let shown = |path: &Path| {
@@ -26,11 +27,12 @@ pub(super) fn name_origins(
         let (file, line) = match line {
             None => (recipe.test_file().filter(|_| !in_harness)?, String::new()),
             Some(line) => {
-                let (file, line) = recipe.origin(in_harness, line, files.root, |path| files.read(path))?;
+                let (file, line) =
+                    recipe.origin(in_harness, line, root, |path| read_tree_file(root, path))?;
                 (file, format!(":{line}"))
             }
         };
-        Some(shown(&files.root.join(file)) + &line)
+        Some(shown(&root.join(file)) + &line)
     };
     let name = shown(&compiled.with_extension(""));
     for stream in [&mut output.stdout, &mut output.stderr] {

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::{Recipe, RecipeError};
+use flotilla_roots::ReadRoot;
 
-use super::tree_file::TreeFiles;
+use super::tree_file::read_tree_file;
 use crate::execution::scratch;
 
 /// The name of the file. The test's imports are next to it under their original names, which never begin like this.
@@ -111,9 +112,8 @@ impl ScratchDir {
     ///
     /// # Errors
     /// [`ScratchError`] if a file cannot be read or written.
-    pub(super) fn put(&mut self, recipe: &Recipe, files: TreeFiles<'_>) -> Result<PathBuf, ScratchError> {
-        let root = files.root;
-        let Assembled { file, harness } = recipe.assemble(root, |path| files.read(path))?;
+    pub(super) fn put(&mut self, recipe: &Recipe, root: &ReadRoot) -> Result<PathBuf, ScratchError> {
+        let Assembled { file, harness } = recipe.assemble(root, |path| read_tree_file(root, path))?;
         let path = self.dir.join(NAME);
         match self.write(&path, &file, harness.as_deref()).and_then(|()| self.lay_beside(recipe, root)) {
             Ok(()) => Ok(path),
@@ -189,8 +189,8 @@ mod tests {
 
     use super::*;
 
-    fn own(root: &Path) -> TreeFiles<'_> {
-        TreeFiles { root, of_client: false }
+    fn own(root: &Path) -> ReadRoot {
+        root.into()
     }
 
     fn text(text: &str, beside: &[&str]) -> Recipe {
@@ -203,7 +203,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut bench = ScratchDir::new(&dir.path().join("run"), 3);
         let mut content =
-            |text_: &str| fs::read_to_string(bench.put(&text(text_, &[]), own(dir.path())).unwrap());
+            |text_: &str| fs::read_to_string(bench.put(&text(text_, &[]), &own(dir.path())).unwrap());
         assert_eq!(content("long text").unwrap(), "long text");
         assert_eq!(content("short").unwrap(), "short");
         fs::remove_dir_all(dir.path().join("run")).unwrap();
@@ -216,7 +216,7 @@ mod tests {
         let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
         let mut put = |harness: &str| {
             let harness = Some(vec![Part::Text(harness.into())]);
-            let path = bench.put(&Recipe { harness, ..text("test", &[]) }, own(dir.path())).unwrap();
+            let path = bench.put(&Recipe { harness, ..text("test", &[]) }, &own(dir.path())).unwrap();
             (fs::read_to_string(&path).unwrap(), fs::read_to_string(harness_path(&path)).unwrap())
         };
         assert_eq!(put("the harness"), ("test".into(), "the harness".into()));
@@ -228,10 +228,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("x_FIXTURE.js"), "fixture").unwrap();
         let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
-        let path = bench.put(&text("a", &["x_FIXTURE.js"]), own(dir.path())).unwrap();
+        let path = bench.put(&text("a", &["x_FIXTURE.js"]), &own(dir.path())).unwrap();
         let beside = path.with_file_name("x_FIXTURE.js");
         assert_eq!(fs::read_to_string(&beside).unwrap(), "fixture");
-        bench.put(&text("a", &[]), own(dir.path())).unwrap();
+        bench.put(&text("a", &[]), &own(dir.path())).unwrap();
         assert!(fs::symlink_metadata(&beside).is_err());
     }
 
@@ -240,7 +240,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, "").unwrap();
-        let error = ScratchDir::new(&file, 0).put(&text("a", &[]), own(dir.path())).unwrap_err();
+        let error = ScratchDir::new(&file, 0).put(&text("a", &[]), &own(dir.path())).unwrap_err();
         assert!(error.to_string().starts_with("cannot write "), "{error}");
         assert!(error.of_system().is_some());
     }

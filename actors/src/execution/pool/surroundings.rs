@@ -6,10 +6,11 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
+use flotilla_roots::ReadRoot;
 
 use super::control::Setup;
 use super::scratch_dir::{ScratchDir, ScratchError};
-use super::tree_file::TreeFiles;
+use super::tree_file::read_tree_file;
 use crate::execution::executor::LeaseId;
 use crate::execution::preparation::{self, PrepareStep};
 use crate::execution::process::{ProcessError, Wiring};
@@ -35,7 +36,7 @@ impl<'a> Surroundings<'a> {
         (lease, isolated): (LeaseId, bool),
         setup: &Setup,
         scratch_dir: &mut ScratchDir,
-        files: TreeFiles<'_>,
+        root: &ReadRoot,
     ) -> Result<Self, ScratchError> {
         let steps = Vec::from_iter(isolated.then_some(PrepareStep::OwnNetwork));
         let mut new = Self { env: Cow::Borrowed(&case.env), steps, output_file: None, input: None };
@@ -54,8 +55,9 @@ impl<'a> Surroundings<'a> {
             Streams::Files => new.output_file = Some(scratch_dir.for_output()?),
             Streams::Terminal { input: None } => new.input = Some(Vec::new()),
             Streams::Terminal { input: Some(file) } => {
-                let path = PathBuf::from(file.resolve(files.root));
-                new.input = Some(files.read(&path).map_err(|source| ScratchError::Read { path, source })?);
+                let path = PathBuf::from(file.resolve(root));
+                new.input =
+                    Some(read_tree_file(root, &path).map_err(|source| ScratchError::Read { path, source })?);
             }
         }
         Ok(new)

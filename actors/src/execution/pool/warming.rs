@@ -7,7 +7,6 @@ use flotilla_messages::{Judgement, Outcome, Output, TestCase, WarmRun};
 
 use super::control::Control;
 use super::scratch_dir::ScratchDir;
-use super::tree_file::TreeFiles;
 use crate::execution::executor::LeaseId;
 use crate::execution::process::{Launch, Limits, StopSignal, Worker};
 
@@ -33,7 +32,7 @@ pub(super) fn pass(
 ) -> Option<(Output, Judgement)> {
     let setup = &control.setup;
     let root = setup.launcher.root();
-    let file = scratch_dir.put(&warm.recipe, TreeFiles { root, of_client: setup.client.is_some() }).ok()?;
+    let file = scratch_dir.put(&warm.recipe, root).ok()?;
     let (argv, marker) =
         (case.argv_with(&warm.args, root, &setup.builtin, Some(&file)), setup.run.value(lease));
     let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);

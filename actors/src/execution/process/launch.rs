@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+use flotilla_roots::ReadRoot;
 use rustix::io::Errno;
 
 use crate::execution::executor::LeaseId;
@@ -100,7 +101,7 @@ pub enum ProcessError {
 /// The settings from which the commands of one run are built.
 #[derive(Clone, Debug)]
 pub struct Launcher {
-    root: PathBuf,
+    root: ReadRoot,
     env: Vec<(OsString, OsString)>,
     path: Option<OsString>,
     /// Whether `root` is the working directory of this process.
@@ -111,7 +112,7 @@ pub struct Launcher {
 impl Launcher {
     /// Creates a launcher. Commands run in `root`, which must be absolute, with all of `env` and nothing else of this
     /// process's environment.
-    pub fn new(root: PathBuf, mut env: Vec<(OsString, OsString)>) -> Self {
+    pub fn new(root: ReadRoot, mut env: Vec<(OsString, OsString)>) -> Self {
         // A runner that is itself a test has a marker, which must not be passed on.
         env.retain(|(name, _)| name != marker::VARIABLE);
         let path = env.iter().find(|(name, _)| name == "PATH").map(|(_, value)| value.clone());
@@ -137,8 +138,8 @@ impl Launcher {
         launch.argv.first().filter(|_| in_place).map(OsString::as_os_str)
     }
 
-    /// Returns the directory that commands run in.
-    pub fn root(&self) -> &Path {
+    /// Returns the directory that commands run in, through which the files of tests are read.
+    pub fn root(&self) -> &ReadRoot {
         &self.root
     }
 

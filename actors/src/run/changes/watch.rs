@@ -228,7 +228,7 @@ impl InputWatch {
     }
 
     fn name(&self, file: &WatchedFile) -> String {
-        let mut roots = [&self.root].into_iter().chain(self.inputs.get().map(|inputs| &inputs.root));
+        let mut roots = [&*self.root].into_iter().chain(self.inputs.get().map(|inputs| &*inputs.root));
         let path = roots.find_map(|root| file.path().strip_prefix(root).ok()).unwrap_or(file.path());
         untrusted_text(path.as_os_str().as_encoded_bytes(), LONG)
     }

@@ -30,7 +30,7 @@ fn root() -> tempfile::TempDir {
 
 fn tree(root: &Path, mode: &str) -> Tree {
     let options = Options {
-        root: root.to_owned(),
+        root: root.into(),
         arch: Some("x64".into()),
         mode: Some(mode.into()),
         random_seed: 42,

@@ -116,7 +116,7 @@ mod tests {
     use crate::v8::runner_source::build_keys;
 
     fn keys(dialect: &Dialect) -> Keys {
-        build_keys(std::path::Path::new("/nonexistent"), dialect)
+        build_keys(&std::path::Path::new("/nonexistent").into(), dialect)
     }
 
     fn newest(changes: &[(&str, Option<Value>)], lenient: bool) -> Result<StatedConfig, String> {

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_roots::ReadRoot;
+
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
-use crate::syntax::read::read;
 use crate::v8::mode::classic_mode;
 
 /// The configuration file of a build.
@@ -40,7 +41,7 @@ pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
         candidates.push(outdir.join(format!("{arch}.{mode}")));
     }
     for dir in candidates {
-        if let Some(found) = in_directory(dir)? {
+        if let Some(found) = in_directory(&options.root, dir)? {
             return Ok(Some(found));
         }
     }
@@ -48,7 +49,7 @@ pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
         return Ok(None);
     }
     match among(&options.root, options) {
-        Chosen::One(dir) => in_directory(dir),
+        Chosen::One(dir) => in_directory(&options.root, dir),
         Chosen::None => Ok(None),
         Chosen::Several(found) => Err(OpenError::SeveralBuilds { found }),
     }
@@ -64,9 +65,9 @@ pub fn config_of(options: &Options) -> Option<Vec<u8>> {
 ///
 /// # Errors
 /// A configuration that cannot be read.
-pub fn in_directory(dir: PathBuf) -> Result<Option<LocatedBuild>, OpenError> {
+pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild>, OpenError> {
     let file = dir.join(CONFIG_FILE);
-    match read(&file) {
+    match root.read(&file) {
         Ok(bytes) => Ok(Some(LocatedBuild { dir, file, bytes })),
         Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
         Err(source) => Err(OpenError::Read { path: file, source }),

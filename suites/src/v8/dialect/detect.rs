@@ -1,7 +1,8 @@
 //! Detects the version whose rules a tree follows.
 
 use std::fmt;
-use std::path::Path;
+
+use flotilla_roots::ReadRoot;
 
 use super::checkout::looks_like_test262;
 use super::newer::NEWEST_COMPARED;
@@ -9,7 +10,6 @@ use super::recent::{NEWEST, NEWEST_NUMBERED};
 use super::test262::BARE_TEST262;
 use super::versions::V9_2;
 use super::{Dialect, Layout, Since, Version, classic, newer, older, recent, versions};
-use crate::syntax::read::read;
 
 /// The rules for a tree, and its version if that is known.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ impl Detected {
         Self { dialect: *dialect, version: None, newer: false, assumed: false, doubts: Vec::new() }
     }
 
-    fn of_newer(root: &Path, version: Option<Version>) -> Self {
+    fn of_newer(root: &ReadRoot, version: Option<Version>) -> Self {
         let (dialect, doubts) = newer::rules(root);
         Self { dialect, version, newer: true, assumed: false, doubts }
     }
@@ -64,10 +64,6 @@ impl fmt::Display for Detected {
     }
 }
 
-fn text(path: &Path) -> Option<String> {
-    read(path).ok().and_then(|bytes| String::from_utf8(bytes).ok())
-}
-
 /// Returns the rules for a tree. `config` is the content of its build's `v8_build_config.json`, if it has a build.
 ///
 /// - A bare checkout of test262 has rules of its own.
@@ -75,12 +71,12 @@ fn text(path: &Path) -> Option<String> {
 /// - Otherwise the version in `include/v8-version.h` decides, if the file defines one.
 /// - Otherwise the files of the tree's own runner decide, if it has one.
 /// - Otherwise the names of the keys in `config` decide. Without a build, the rules of V8 13.8 hold.
-pub fn detect(root: &Path, config: Option<&[u8]>) -> Detected {
+pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
     if looks_like_test262(root) {
         return Detected::of(&BARE_TEST262);
     }
     let runner = root.join("tools/testrunner");
-    let header = |name: &str| Version::defined_in(&text(&root.join(name))?);
+    let header = |name: &str| Version::defined_in(&root.text(name)?);
     let version = header("include/v8-version.h");
     if runner.join("local/execution.py").is_file() && !runner.join("testproc").is_dir() {
         let (versions, without) = match runner.join("local/old_statusfile.py").is_file() {
@@ -99,7 +95,8 @@ pub fn detect(root: &Path, config: Option<&[u8]>) -> Detected {
         let dialect = Since::find(eras, version).unwrap_or(&NEWEST);
         return Detected { version: Some(version), ..Detected::of(dialect) };
     }
-    let contains = |file: &str, word: &str| text(&runner.join(file)).is_some_and(|text| text.contains(word));
+    let contains =
+        |file: &str, word: &str| root.text(runner.join(file)).is_some_and(|text| text.contains(word));
     if !runner.is_dir() {
         return Detected { assumed: true, ..Detected::of(by_keys(config)) };
     }
@@ -141,7 +138,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        detect(root.path(), config.map(str::as_bytes))
+        detect(&root.path().into(), config.map(str::as_bytes))
     }
 
     fn tree(files: &[(&str, &str)]) -> &'static str {

@@ -5,12 +5,12 @@
 //! neither the new code nor the old, the new rule is assumed and results are doubtful.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+
+use flotilla_roots::ReadRoot;
 
 use super::recent::{EXPERIMENTAL, NEWEST};
 use super::{Dialect, FileCheckExit, Version};
 use crate::syntax::python::token::bare_tokens;
-use crate::syntax::read::read;
 
 /// The newest version whose runner was compared with these rules.
 pub const NEWEST_COMPARED: Version = Version::new(15, 6);
@@ -24,7 +24,7 @@ const FILECHECK: &str = "tools/testrunner/outproc/filecheck.py";
 
 /// Returns the rules of V8 13.8 with the later changes that the tree at `root` has, and a message for each rule that was
 /// only assumed.
-pub fn rules(root: &Path) -> (Dialect, Vec<String>) {
+pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
     let mut rules = Dialect { name: "V8 after 13.8", ..NEWEST };
     let mut code = RunnerCode { root, texts: BTreeMap::new(), doubts: Vec::new() };
     code.rules_of_builds(&mut rules);
@@ -40,7 +40,7 @@ pub fn rules(root: &Path) -> (Dialect, Vec<String>) {
 
 /// The Python files of a tree, in which rules are looked up.
 struct RunnerCode<'a> {
-    root: &'a Path,
+    root: &'a ReadRoot,
     /// The files that were read. One that cannot be read is empty.
     texts: BTreeMap<&'static str, String>,
     doubts: Vec<String>,
@@ -136,7 +136,7 @@ impl RunnerCode<'_> {
     }
 
     fn text(&mut self, file: &'static str) -> &str {
-        let read = || String::from_utf8_lossy(&read(&self.root.join(file)).unwrap_or_default()).into_owned();
+        let read = || String::from_utf8_lossy(&self.root.read(file).unwrap_or_default()).into_owned();
         self.texts.entry(file).or_insert_with(read)
     }
 }

@@ -1,8 +1,8 @@
 //! The keys of a build's configuration, and the status variables they give.
 
-use std::path::Path;
+use flotilla_roots::ReadRoot;
 
-use super::source::{between, function, text, tokens};
+use super::source::{between, function, tokens};
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::{ConfigKey, ConfigKeys, Dialect};
 
@@ -58,11 +58,11 @@ const UNBUILT_VALUES: [(&str, bool); 3] =
     [("v8_enable_concurrent_marking", true), ("v8_enable_turbofan", true), ("v8_enable_webassembly", true)];
 
 /// Returns the keys that a tree's runner reads, or those of its dialect if the tree has no such code.
-pub fn build_keys(root: &Path, dialect: &Dialect) -> Keys {
+pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
     match dialect.build.keys {
         ConfigKeys::Every { required, unbuilt } => Keys::Every { required, unbuilt },
         ConfigKeys::Named(known) => {
-            let texts = CONFIG_FILES.map(|file| text(root, file));
+            let texts = CONFIG_FILES.map(|file| root.text(file));
             let [_, base_runner] = &texts;
             let config = texts.iter().flatten().find(|text| text.contains("class BuildConfig"));
             let found = config.map(|config| keys(config, base_runner.as_deref().unwrap_or_default()));
@@ -77,9 +77,9 @@ pub fn build_keys(root: &Path, dialect: &Dialect) -> Keys {
 
 /// Returns the variables of a tree without a build: the `known` ones, and the keys that only the tree's own version has,
 /// since status files may name those as well.
-pub fn unbuilt_variables(root: &Path, known: &[(&str, bool)]) -> Vec<(String, bool)> {
+pub fn unbuilt_variables(root: &ReadRoot, known: &[(&str, bool)]) -> Vec<(String, bool)> {
     let mut unbuilt: Vec<_> = known.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
-    for name in gn_keys(&text(root, BUILD_GN).unwrap_or_default()) {
+    for name in gn_keys(&root.text(BUILD_GN).unwrap_or_default()) {
         if !unbuilt.iter().any(|(known, _)| *known == name) && !is_text(&name) {
             unbuilt.push((name, false));
         }
@@ -109,8 +109,8 @@ fn gn_keys(build_gn: &str) -> Vec<String> {
 
 /// Returns the status variables that the runner sets to false whatever the build: `"NAME": False` in
 /// `_get_statusfile_variables`. Fuzzers set some of them.
-pub fn false_variables(root: &Path) -> Vec<String> {
-    let text = text(root, BASE_RUNNER).unwrap_or_default();
+pub fn false_variables(root: &ReadRoot) -> Vec<String> {
+    let text = root.text(BASE_RUNNER).unwrap_or_default();
     let body = &function(&text, "_get_statusfile_variables").unwrap_or_default();
     let table = between(body, &[Token::Name("return"), Token::Op("{")])
         .or_else(|| between(body, &[Token::Name("update"), Token::Op("("), Token::Op("{")]));
@@ -241,7 +241,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         for dialect in [&V9_2, &V7_0] {
             let ConfigKeys::Named(known) = dialect.build.keys else { panic!("{}", dialect.name) };
-            assert_eq!(build_keys(root.path(), dialect), Keys::Named(known.iter().map(Key::from).collect()));
+            assert_eq!(
+                build_keys(&root.path().into(), dialect),
+                Keys::Named(known.iter().map(Key::from).collect())
+            );
         }
     }
 
@@ -253,8 +256,8 @@ mod tests {
             \"asan=$is_asan\",\n    \"brand_new=$v8_brand_new\",\n  ]\n}\n";
         std::fs::write(root.path().join(BUILD_GN), gn).unwrap();
         assert_eq!(gn_keys(gn), ["current_cpu", "asan", "brand_new"]);
-        let Keys::Every { unbuilt, .. } = build_keys(root.path(), &NEWEST) else { panic!() };
-        let unbuilt = unbuilt_variables(root.path(), unbuilt);
+        let Keys::Every { unbuilt, .. } = build_keys(&root.path().into(), &NEWEST) else { panic!() };
+        let unbuilt = unbuilt_variables(&root.path().into(), unbuilt);
         assert_eq!(unbuilt.iter().filter(|(name, _)| name == "asan").count(), 1);
         assert_eq!(unbuilt.last(), Some(&("brand_new".into(), false)), "no text, and none twice");
     }
@@ -268,7 +271,7 @@ mod tests {
                 "class R:\n  def _get_statusfile_variables(self):\n{body}\n  def x(self):\n    return {{'n': False}}\n"
             );
             std::fs::write(root.path().join(BASE_RUNNER), text).unwrap();
-            false_variables(root.path())
+            false_variables(&root.path().into())
         };
         assert_eq!(
             found("    return {\n        \"a\":\n            False,\n        'b': self.b,\n    }"),

@@ -1,8 +1,8 @@
 //! The order in which a tree's runner puts a command line together.
 
-use std::path::Path;
+use flotilla_roots::ReadRoot;
 
-use super::source::{function, text};
+use super::source::function;
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::Part;
 
@@ -10,8 +10,8 @@ use crate::v8::dialect::Part;
 pub const FILE: &str = "tools/testrunner/objects/testcase.py";
 
 /// Returns the order of a command line's parts, if the tree has a runner that can be read.
-pub fn order(root: &Path) -> Option<Vec<Part>> {
-    let text = text(root, FILE)?;
+pub fn order(root: &ReadRoot) -> Option<Vec<Part>> {
+    let text = root.text(FILE)?;
     // In V8 13, the flags have a method of their own. The method of the parameters calls it after the files.
     parts(&text, "_get_cmd_params").or_else(|| {
         let mut parts = parts(&text, "get_flags")?;
@@ -56,7 +56,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(root.path().join("tools/testrunner/objects")).unwrap();
         std::fs::write(root.path().join(FILE), text).unwrap();
-        order(root.path())
+        order(&root.path().into())
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Factors of time limits, by status variable.
 
-use std::path::Path;
+use flotilla_roots::ReadRoot;
 
-use super::source::{between, function, text, tokens};
+use super::source::{between, function, tokens};
 use crate::syntax::python::token::Token;
 
 /// The files that may have the factors, newer ones first.
@@ -11,9 +11,9 @@ const FILES: [&str; 2] = ["tools/testrunner/build_config.py", "tools/testrunner/
 /// Returns the factors of builds for which a variable is true. From V8 11.5 on they are in the table SCALE_FACTOR, from
 /// 10.5 on in `factors` in `timeout_scalefactor`, before that in the statements of `_timeout_scalefactor`. `None` if
 /// the tree has none of these.
-pub fn factors(root: &Path) -> Option<Vec<(String, f64)>> {
+pub fn factors(root: &ReadRoot) -> Option<Vec<(String, f64)>> {
     FILES.iter().find_map(|file| {
-        let text = text(root, file)?;
+        let text = root.text(file)?;
         table(&tokens(&text)).or_else(|| statements(&function(&text, "_timeout_scalefactor")?))
     })
 }
@@ -69,7 +69,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("tools/testrunner")).unwrap();
         fs::write(root.path().join(file), text).unwrap();
-        factors(root.path())
+        factors(&root.path().into())
     }
 
     fn is(found: Option<Vec<(String, f64)>>, expected: &[(&str, f64)]) {

@@ -1,16 +1,8 @@
 //! The text of a file of the tree, as Python tokens.
 
-use std::path::Path;
-
 use memchr::memmem;
 
 use crate::syntax::python::token::{Spanned, Token, tokenize};
-use crate::syntax::read::read;
-
-/// Returns a file's text; `None` if it cannot be read or is not UTF-8.
-pub fn text(root: &Path, file: &str) -> Option<String> {
-    read(&root.join(file)).ok().and_then(|bytes| String::from_utf8(bytes).ok())
-}
 
 /// Returns the tokens of a text, without line ends; empty if it is not Python.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {

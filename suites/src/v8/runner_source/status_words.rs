@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use flotilla_roots::ReadRoot;
 use serde::Deserialize;
 
-use super::source::{between, text, tokens};
+use super::source::{between, tokens};
 use crate::syntax::python::token::Token;
 use crate::syntax::python::{Module, ModuleValue};
 
@@ -21,8 +22,8 @@ pub struct StatusWords {
 }
 
 /// Returns the words of a tree. `None` if its runner does not list both in the form of V8 6.6 to 13.8.
-pub fn status_words(root: &Path) -> Option<StatusWords> {
-    read(&text(root, FILE)?)
+pub fn status_words(root: &ReadRoot) -> Option<StatusWords> {
+    read(&root.text(FILE)?)
 }
 
 /// Reads `for key in [NAME, ...]:`, whose names the module assigns, and `for var in ["CONSTANT", ...]:`.

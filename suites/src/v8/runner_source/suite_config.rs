@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use super::source::{between, text, tokens};
+use flotilla_roots::ReadRoot;
+
+use super::source::{between, tokens};
 use crate::syntax::python::token::{Token, bare_tokens};
 use crate::syntax::python::{Module, ModuleValue};
 
@@ -26,10 +28,10 @@ pub struct SuiteConfig {
 impl SuiteConfig {
     /// Reads the file of the suite in `dir`. Also returns messages about what was not understood, with places relative
     /// to `root`.
-    pub fn read(dir: &Path, root: &Path) -> (Self, Vec<String>) {
+    pub fn read(dir: &Path, root: &ReadRoot) -> (Self, Vec<String>) {
         let file = dir.join(FILE);
         let shown = file.strip_prefix(root).unwrap_or(&file);
-        text(dir, FILE).map(|source| Self::of(&source, shown)).unwrap_or_default()
+        root.text(&file).map(|source| Self::of(&source, shown)).unwrap_or_default()
     }
 
     fn of(source: &str, file: &Path) -> (Self, Vec<String>) {

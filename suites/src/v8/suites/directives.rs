@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use crate::syntax::read::read_in_pieces;
+use flotilla_roots::ReadRoot;
+
 use crate::syntax::text::shlex;
 use crate::v8::dialect::Directives;
 
@@ -38,12 +39,13 @@ fn is_space(byte: u8) -> bool {
 /// # Errors
 /// The file cannot be read; the inner error is that of [`directives`].
 pub fn directives_of_file(
+    root: &ReadRoot,
     path: &Path,
     known: Directives,
     quoted: bool,
 ) -> io::Result<Result<FoundDirectives, String>> {
     let (mut found, mut result) = (FoundDirectives::default(), Ok(()));
-    read_in_pieces(path, independent_start, |piece| {
+    root.read_in_pieces(path, independent_start, |piece| {
         if result.is_ok() {
             result = add(&mut found, piece, known, quoted);
         }
@@ -256,9 +258,12 @@ mod tests {
             "//\n Flags: --c\n".repeat(9000)
         );
         std::fs::write(&path, &source).unwrap();
-        assert_eq!(directives_of_file(&path, ALL, true).unwrap().unwrap(), read(&source));
+        assert_eq!(
+            directives_of_file(&ReadRoot::default(), &path, ALL, true).unwrap().unwrap(),
+            read(&source)
+        );
         std::fs::write(&path, format!("// Flags: '\n{source}")).unwrap();
-        assert!(directives_of_file(&path, ALL, true).unwrap().is_err());
+        assert!(directives_of_file(&ReadRoot::default(), &path, ALL, true).unwrap().is_err());
     }
 
     proptest! {

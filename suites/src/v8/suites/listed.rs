@@ -1,10 +1,10 @@
 //! Suites whose tests are not simply files: templates, lists, data for fuzzers.
 
 use std::collections::HashMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Program};
+use flotilla_roots::ReadRoot;
 
 use super::walk_rules::walk_rules;
 use crate::files::binary;
@@ -15,7 +15,6 @@ use crate::kit::error::OpenError;
 use crate::kit::options::Listings;
 use crate::kit::place::Place;
 use crate::syntax::python::{Generated, generate};
-use crate::syntax::read::read;
 use crate::syntax::text::shlex;
 use crate::v8::dialect::{Listing, NamedBy, SuiteRules};
 use crate::v8::facts::PYTHON;
@@ -41,7 +40,7 @@ pub struct ListingInputs<'a> {
     /// The suite's directory.
     pub dir: &'a Place,
     /// The tree's root.
-    pub root: &'a Path,
+    pub root: &'a ReadRoot,
     /// How programs that list tests are run.
     pub listings: &'a Listings,
     /// The suite's own program.
@@ -73,7 +72,7 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
         Listing::Fuzzer { dirs, named_by } => {
             let own = inputs.config.sub_tests.clone();
             let dirs = own.unwrap_or_else(|| dirs.iter().map(|dir| (*dir).to_owned()).collect());
-            fuzzer(dir, dirs, named_by)
+            fuzzer(inputs.root, dir, dirs, named_by)
         }
         Listing::Benchmarks { second_gbemu } => {
             Ok(BENCHMARKS.iter().map(|name| benchmark(dir, name, second_gbemu)).collect())
@@ -81,7 +80,7 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
         Listing::Binary(format) => of_binary(format, inputs),
         Listing::ShellItself => Ok(vec![plain(rules.shell, Vec::new(), Source::Text(String::new()))]),
         Listing::Python => python(rules, inputs),
-        Listing::SimdJs => simdjs(dir),
+        Listing::SimdJs => simdjs(inputs.root, dir),
     }
 }
 
@@ -131,11 +130,12 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
     let scripts = walk_rules(&scripts, inputs.config, false);
     let mut names = Vec::new();
     let visit = |file: FoundFile<'_>| names.push(file.name.to_owned());
-    walk(inputs.dir.path(), &scripts, |_| true, visit, &mut Vec::new())?;
+    walk(&inputs.root.at(inputs.dir.path()), &scripts, |_| true, visit, &mut Vec::new())?;
     for name in names {
         let file = format!("{name}.py");
         let path = inputs.dir.path().join(&file);
-        let bytes = read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes =
+            inputs.root.read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
         let mut args = vec![inputs.dir.arg(&file), Arg::Text("--".into()), shell.clone()];
         args.extend(python_flags(&String::from_utf8_lossy(&bytes)).into_iter().map(Arg::Text));
         tests.push(ListedTest { shell: Some(PYTHON.into()), ..plain(name, args, Source::File(path)) });
@@ -154,7 +154,7 @@ fn python_flags(text: &str) -> Vec<String> {
 }
 
 /// Lists the tests of simdjs (V8 5.4 `test/simdjs/testcfg.py`). V8 has the benchmarks in directory order.
-fn simdjs(dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
+fn simdjs(root: &ReadRoot, dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
     let test = |name: String| {
         let file = format!("data/src/{name}.js");
         let source = Source::File(dir.path().join(&file));
@@ -172,7 +172,7 @@ fn simdjs(dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
     if !data.is_dir() {
         return Ok(Vec::new());
     }
-    let names = files(&data)?;
+    let names = files(root, &data)?;
     let of_suite = |name: &&String| {
         name.ends_with(".js") && !["run.js", "run_browser.js", "base.js"].contains(&name.as_str())
     };
@@ -184,10 +184,10 @@ fn simdjs(dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
 }
 
 /// Returns the names of the regular files in a directory, in byte order.
-fn files(dir: &Path) -> Result<Vec<String>, OpenError> {
+fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
     let cannot = |source| OpenError::Read { path: dir.into(), source };
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir).map_err(cannot)? {
+    for entry in root.list(dir).map_err(cannot)? {
         let entry = entry.map_err(cannot)?;
         if entry.path().is_file() {
             names.extend(entry.file_name().into_string());
@@ -203,16 +203,16 @@ fn templates(
     throws: &'static str,
     expectation: bool,
     with_files: bool,
-    root: &Path,
+    root: &ReadRoot,
 ) -> Result<Vec<ListedTest>, OpenError> {
-    let names = files(dir.path())?;
+    let names = files(root, dir.path())?;
     let mut tests = Vec::new();
     let throwing = |error: &str| match expectation {
         true => vec![Arg::Text(throws.into()), Arg::Text(error.into())],
         false => vec![Arg::Text(throws.into())],
     };
     if with_files {
-        let expected = expectations(&dir.path().join("preparser.expectation"))?;
+        let expected = expectations(root, &dir.path().join("preparser.expectation"))?;
         for name in names.iter().filter_map(|name| name.strip_suffix(".js")) {
             let file = format!("{name}.js");
             let mut args = vec![dir.arg(&file)];
@@ -224,7 +224,7 @@ fn templates(
     }
     for name in names.iter().filter_map(|name| name.strip_suffix(".pyt")) {
         let path = dir.path().join(format!("{name}.pyt"));
-        let bytes = read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes = root.read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
         let shown = path.strip_prefix(root).unwrap_or(&path);
         for test in generate(shown, &String::from_utf8_lossy(&bytes))? {
             let Generated { name: own, source, expectation, extra_flags } = test;
@@ -241,8 +241,8 @@ fn templates(
 
 /// Reads a file with lines `NAME`, `NAME:ERROR` or `NAME:ERROR:BEGIN,END`. Maps each name to the words after it, joined
 /// with spaces as the shell gets them.
-fn expectations(path: &Path) -> Result<HashMap<String, String>, OpenError> {
-    let bytes = match read(path) {
+fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>, OpenError> {
+    let bytes = match root.read(path) {
         Ok(bytes) => bytes,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(HashMap::new()),
         Err(source) => return Err(OpenError::Read { path: path.into(), source }),
@@ -273,7 +273,12 @@ fn expectations(path: &Path) -> Result<HashMap<String, String>, OpenError> {
 
 /// Lists every file below the directories `kinds` (V8 9.2 to 13.8 `test/fuzzer/testcfg.py`). Directories that do not
 /// exist are skipped.
-fn fuzzer(dir: &Place, mut kinds: Vec<String>, named_by: NamedBy) -> Result<Vec<ListedTest>, OpenError> {
+fn fuzzer(
+    root: &ReadRoot,
+    dir: &Place,
+    mut kinds: Vec<String>,
+    named_by: NamedBy,
+) -> Result<Vec<ListedTest>, OpenError> {
     let rules = WalkRules::all_files();
     let mut tests = Vec::new();
     kinds.sort_unstable();
@@ -292,7 +297,7 @@ fn fuzzer(dir: &Place, mut kinds: Vec<String>, named_by: NamedBy) -> Result<Vec<
                 ..plain(name, args, source)
             });
         };
-        walk(&dir.path().join(&kind), &rules, |_| true, visit, &mut Vec::new())?;
+        walk(&root.at(dir.path().join(&kind)), &rules, |_| true, visit, &mut Vec::new())?;
     }
     Ok(tests)
 }
@@ -384,6 +389,8 @@ const BENCHMARKS: [&str; 55] = [
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn tree(files: &[(&str, &str)]) -> (tempfile::TempDir, Place) {
@@ -413,7 +420,7 @@ mod tests {
             &rules,
             &ListingInputs {
                 dir,
-                root,
+                root: &root.into(),
                 listings: &Listings::default(),
                 program,
                 prefix: &[],
@@ -524,7 +531,7 @@ mod tests {
         let program = Program::Shell(Arg::Path("out/d8".into()));
         let inputs = ListingInputs {
             dir: &dir,
-            root: root.path(),
+            root: &root.path().into(),
             listings: &Listings::default(),
             program: &program,
             prefix: &[],

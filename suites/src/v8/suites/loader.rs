@@ -18,7 +18,6 @@ use crate::kind::{Candidate, Loader, Missing, Opened, Opening, VariantChoice};
 use crate::kit::error::OpenError;
 use crate::kit::options::{Framework, Shell};
 use crate::kit::place::Place;
-use crate::syntax::read::read;
 use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
 use crate::v8::facts::{D8, RunFacts};
 use crate::v8::runner_source::SuiteConfig;
@@ -47,7 +46,7 @@ impl V8Loader {
             SuiteVariants::Default if self.run.dialect.default_suites_always => return Some(DEFAULT.into()),
             _ => return None,
         };
-        let config = read(&dir.join("testcfg.py")).ok()?;
+        let config = self.run.root().read(dir.join("testcfg.py")).ok()?;
         let is_named = memchr::memmem::find(&config, format!("\"{name}\"").as_bytes()).is_some();
         (is_named && self.run.tables.variants.iter().any(|variant| variant.name == name)).then(|| name.into())
     }
@@ -95,7 +94,8 @@ impl SuiteOpener<'_> {
             return Ok(Opened { missing: vec![missing], ..Opened::default() });
         }
         let path = dir.path().join(format!("{name}.status"));
-        let bytes = read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes =
+            run.root().read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
         let shown = path.strip_prefix(run.root()).unwrap_or(&path);
         let status = StatusFile::read(shown, &String::from_utf8_lossy(&bytes), *reading)?;
         let program = run.program(rules.shell);
@@ -171,13 +171,21 @@ impl SuiteOpener<'_> {
                 .map(|file| dir.arg_normalized(root, file)),
             after: args(rules.after),
             program,
-            flag_tables: if rules.proposals { FlagTables::read(dir.path())? } else { FlagTables::default() },
+            flag_tables: if rules.proposals {
+                FlagTables::read(&root.at(dir.path()))?
+            } else {
+                FlagTables::default()
+            },
             source_flags: match config.default_flags.filter(|_| rules.proposals) {
                 Some(own) => own,
                 None => rules.source_flags.iter().map(|flag| (*flag).into()).collect(),
             },
-            feature_flags: if is_test262 { feature_flags(dir.path(), &run.dialect)? } else { Vec::new() },
-            skipped_features: if is_test262 { skipped_features(dir.path())? } else { Vec::new() },
+            feature_flags: if is_test262 {
+                feature_flags(&root.at(dir.path()), &run.dialect)?
+            } else {
+                Vec::new()
+            },
+            skipped_features: if is_test262 { skipped_features(&root.at(dir.path()))? } else { Vec::new() },
             local_staging_once: is_test262 && run.dialect.test262.local_staging_once,
             dir: dir.clone(),
         })

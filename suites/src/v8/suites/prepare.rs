@@ -14,7 +14,6 @@ use super::test262_classic::classic;
 use super::wasm::{Meta, meta};
 use crate::files::walk::FileKey;
 use crate::kind::TestRef;
-use crate::syntax::read::read;
 use crate::v8::dialect::{Judging, Layout};
 
 /// Reads a test's source, and returns the data that its instances share.
@@ -28,7 +27,7 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
     }
     let path = suite.path(test.name, key);
     let unreadable = |error| format!("cannot read {}: {error}", path.display());
-    let (rules, source) = (suite.rules, || read(&path).map_err(unreadable));
+    let (rules, source) = (suite.rules, || suite.run.root().read(&path).map_err(unreadable));
     let quoted = suite.run.dialect.quoted_flags || rules.directives.quoted;
     let prepared = if suite.has_frontmatter() && suite.run.dialect.layout == Layout::PerMode {
         classic(suite, suite.file(test.name, key), &source()?)
@@ -39,7 +38,8 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
         directives(&source, rules.directives, quoted)
             .and_then(|found| plain(suite, test.name, key, found, &source))
     } else {
-        let found = directives_of_file(&path, rules.directives, quoted).map_err(unreadable)?;
+        let found =
+            directives_of_file(suite.run.root(), &path, rules.directives, quoted).map_err(unreadable)?;
         found.and_then(|found| plain(suite, test.name, key, found, &[]))
     };
     prepared.map_err(|reason| format!("{reason} ({})", path.display()))

@@ -41,7 +41,7 @@ impl V8Suite {
                     false => visit(file.name, TestKey(key.pack())),
                 }
             };
-            walk(place.path(), &self.walk, enter, visit, warnings)?;
+            walk(&self.run.root().at(place.path()), &self.walk, enter, visit, warnings)?;
         }
         let use_last_dir = use_last_dir(found, self.local_staging_once);
         use_last_dir.into_iter().for_each(|(name, key)| visit(&name, TestKey(key.pack())));

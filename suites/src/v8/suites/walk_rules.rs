@@ -34,7 +34,8 @@ mod tests {
     fn names(root: &Path, suite: &str, config: &SuiteConfig) -> Vec<String> {
         let rules = walk_rules(V9_2.suites.find(suite).unwrap(), config, true);
         let mut names = Vec::new();
-        walk(root, &rules, |_| true, |file| names.push(file.name.to_string()), &mut Vec::new()).unwrap();
+        walk(&root.into(), &rules, |_| true, |file| names.push(file.name.to_string()), &mut Vec::new())
+            .unwrap();
         names
     }
 

@@ -1,7 +1,7 @@
 //! Extra configuration of wasm-js and wasm-spec-tests: flags chosen by a test's name, and META directives (V8 9.2 to
 //! 13.8 `testcfg.py` of both suites).
 
-use std::path::Path;
+use flotilla_roots::ReadRoot;
 
 use crate::kit::error::OpenError;
 use crate::syntax::python::ModuleValue;
@@ -27,7 +27,7 @@ impl FlagTables {
     ///
     /// # Errors
     /// The file cannot be read, or a table has an unexpected shape.
-    pub fn read(suite_root: &Path) -> Result<Self, OpenError> {
+    pub fn read(suite_root: &ReadRoot) -> Result<Self, OpenError> {
         let source = TableFile::open(suite_root, "testcfg.py")?;
         Ok(Self { proposals: table(&source, "proposal_flags")?, wpt: table(&source, "wpt_flags")? })
     }

@@ -1,0 +1,316 @@
+//! A directory below which files are read.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::ops::Deref;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use cap_fs_ext::OpenOptionsSyncExt;
+use cap_std::ambient_authority;
+use cap_std::fs::{Dir, OpenOptions};
+
+/// The size of the largest file that is read by default, in bytes: far more than the source of any test.
+const MAX_BYTES: u64 = 64 << 20;
+/// The number of bytes that [`ReadRoot::read_in_pieces`] reads at a time.
+const PIECE: usize = 16 << 10;
+
+/// A path leads out of a confined root. Errors of the kind `PermissionDenied` carry it.
+#[derive(Debug, thiserror::Error)]
+#[error("it leaves the tree for {0}, which only --inputs {0} allows", .target.display())]
+pub struct OutsideError {
+    /// Where the path leads, with all links followed.
+    pub target: PathBuf,
+}
+
+/// A directory below which files are read. It dereferences to its path. Paths given to its methods are relative to it, or
+/// absolute.
+///
+/// A root that is made [from](From) a path follows links wherever they lead: people link suites into their trees, and keep
+/// builds on other disks. A [confined](Self::confined) one does not.
+#[derive(Clone, Debug)]
+pub struct ReadRoot {
+    path: PathBuf,
+    fence: Option<Arc<Fence>>,
+    max_bytes: u64,
+}
+
+/// What a confined root may read.
+#[derive(Debug)]
+struct Fence {
+    dir: Dir,
+    /// The path of `dir`, without links.
+    real: PathBuf,
+    /// Files and directories outside, without links.
+    allowed: Vec<PathBuf>,
+}
+
+impl ReadRoot {
+    /// Returns a root that reads only what ends inside it, or in one of the files and directories that are `allowed`. A link
+    /// may be absolute, or lead out and in again. Allowed paths that do not exist now are ignored.
+    ///
+    /// # Errors
+    /// The directory cannot be opened.
+    pub fn confined(path: &Path, allowed: impl IntoIterator<Item = PathBuf>) -> io::Result<Self> {
+        let real = fs::canonicalize(path)?;
+        let dir = Dir::open_ambient_dir(&real, ambient_authority())?;
+        let allowed = allowed.into_iter().flat_map(|one| fs::canonicalize(real.join(one))).collect();
+        Ok(Self { fence: Some(Arc::new(Fence { dir, real, allowed })), ..Self::from(path) })
+    }
+
+    /// Returns the same root with another limit for the size of files, in MiB.
+    #[must_use]
+    pub fn with_limit(self, mebibytes: u64) -> Self {
+        Self { max_bytes: mebibytes << 20, ..self }
+    }
+
+    /// Returns a root with the same rules, whose relative paths begin at `dir`.
+    #[must_use]
+    pub fn at(&self, dir: impl AsRef<Path>) -> Self {
+        Self { path: self.path.join(dir), fence: self.fence.clone(), max_bytes: self.max_bytes }
+    }
+
+    /// Whether the root is [confined](Self::confined).
+    pub fn is_confined(&self) -> bool {
+        self.fence.is_some()
+    }
+
+    /// Opens a regular file.
+    ///
+    /// # Errors
+    /// An error of the system, an [`OutsideError`], or a file of another kind: reading a pipe might never end.
+    pub fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
+        self.open_regular(path.as_ref()).map(|(file, _)| file)
+    }
+
+    /// Opens a file or a directory of any kind, without waiting.
+    ///
+    /// # Errors
+    /// An error of the system, or an [`OutsideError`].
+    pub fn open_any(&self, path: impl AsRef<Path>) -> io::Result<File> {
+        let path = self.path.join(path);
+        match &self.fence {
+            Some(fence) => fence.open(&path),
+            None => open_anywhere(&path),
+        }
+    }
+
+    /// Returns the entries of a directory.
+    ///
+    /// # Errors
+    /// An error of the system, or an [`OutsideError`].
+    pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
+        let dir = self.path.join(dir);
+        self.check(&dir)?;
+        fs::read_dir(dir)
+    }
+
+    /// Checks where a path leads now. A test that is running may change that.
+    ///
+    /// # Errors
+    /// In a confined root: an error of the system, or an [`OutsideError`].
+    pub fn check(&self, path: impl AsRef<Path>) -> io::Result<()> {
+        self.fence.as_ref().map_or(Ok(()), |fence| fence.resolve(&self.path.join(path)).map(drop))
+    }
+
+    /// Returns the bytes of a regular file.
+    ///
+    /// # Errors
+    /// As [`Self::open`], or a file that is larger than the limit: 64 MiB by default.
+    pub fn read(&self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+        let (file, size) = self.open_regular(path.as_ref())?;
+        self.check_size(size)?;
+        let mut bytes = Vec::with_capacity(size as usize);
+        // A file may grow, or say that it is empty and never end.
+        file.take(self.max_bytes + 1).read_to_end(&mut bytes)?;
+        self.check_size(bytes.len() as u64)?;
+        Ok(bytes)
+    }
+
+    /// Returns the text of a file; `None` if it cannot be read or is not UTF-8.
+    pub fn text(&self, path: impl AsRef<Path>) -> Option<String> {
+        String::from_utf8(self.read(path).ok()?).ok()
+    }
+
+    /// Returns the bytes of a regular file, or `None` if nothing has this path.
+    ///
+    /// # Errors
+    /// As [`Self::read`]. A symbolic link that leads nowhere is an error.
+    pub fn read_if_there(&self, path: impl AsRef<Path>) -> io::Result<Option<Vec<u8>>> {
+        match self.read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound && !self.path.join(path).is_symlink() => {
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
+
+    /// Calls `take` with the bytes of a regular file, without holding all of a large one in memory. `cut` returns how many of
+    /// the bytes that were read `take` may get; the others come again with the next ones. The last call gets the rest.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn read_in_pieces(
+        &self,
+        path: &Path,
+        cut: impl Fn(&[u8]) -> usize,
+        mut take: impl FnMut(&[u8]),
+    ) -> io::Result<()> {
+        let (file, size) = self.open_regular(path)?;
+        self.check_size(size)?;
+        let mut file = file.take(self.max_bytes + 1);
+        let mut bytes = Vec::with_capacity(PIECE.min(size as usize));
+        loop {
+            // At least twice as much if nothing could be cut, so that no byte is looked at more than a few times.
+            let wanted = PIECE.max(bytes.len()) as u64;
+            if (file.by_ref().take(wanted).read_to_end(&mut bytes)? as u64) < wanted {
+                self.check_size(self.max_bytes + 1 - file.limit())?;
+                take(&bytes);
+                return Ok(());
+            }
+            let end = cut(&bytes);
+            take(&bytes[..end]);
+            bytes.drain(..end);
+        }
+    }
+
+    /// Returns the file with its size. The descriptor is checked, not the path, which may be another file's by now.
+    fn open_regular(&self, path: &Path) -> io::Result<(File, u64)> {
+        let file = self.open_any(path)?;
+        let found = file.metadata()?;
+        if !found.is_file() {
+            return Err(io::Error::other("not a regular file"));
+        }
+        Ok((file, found.len()))
+    }
+
+    fn check_size(&self, size: u64) -> io::Result<()> {
+        if size > self.max_bytes {
+            return Err(io::Error::other(format!("it is larger than {} MiB", self.max_bytes >> 20)));
+        }
+        Ok(())
+    }
+}
+
+impl Fence {
+    fn open(&self, path: &Path) -> io::Result<File> {
+        match path.strip_prefix(&self.real).map(|relative| self.open_beneath(relative)) {
+            // cap-std refuses every absolute link in this way, also one that ends inside.
+            Ok(Err(error)) if error.kind() == ErrorKind::PermissionDenied => {}
+            Ok(opened) => return opened,
+            Err(_) => {}
+        }
+        let real = self.resolve(path)?;
+        match real.strip_prefix(&self.real) {
+            // Through the descriptor again: a test may have put another link there meanwhile.
+            Ok(relative) => self.open_beneath(relative),
+            Err(_) => open_anywhere(&real),
+        }
+    }
+
+    fn open_beneath(&self, relative: &Path) -> io::Result<File> {
+        let relative = if relative.as_os_str().is_empty() { Path::new(".") } else { relative };
+        Ok(self.dir.open_with(relative, OpenOptions::new().read(true).nonblock(true))?.into_std())
+    }
+
+    /// Returns the path without links, if it may be read.
+    fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
+        let target = fs::canonicalize(path)?;
+        if target.starts_with(&self.real) || self.allowed.iter().any(|allowed| target.starts_with(allowed)) {
+            return Ok(target);
+        }
+        Err(io::Error::new(ErrorKind::PermissionDenied, OutsideError { target }))
+    }
+}
+
+/// Opens a path through any links. A pipe without a writer does not block, and a terminal does not become ours.
+fn open_anywhere(path: &Path) -> io::Result<File> {
+    let flags = rustix::fs::OFlags::NONBLOCK | rustix::fs::OFlags::NOCTTY;
+    File::options().read(true).custom_flags(flags.bits().cast_signed()).open(path)
+}
+
+/// Returns the bytes of a regular file that the user has named, or that is the program's own.
+///
+/// # Errors
+/// As [`ReadRoot::read`].
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
+    ReadRoot::default().read(path)
+}
+
+/// The current directory, not confined.
+impl Default for ReadRoot {
+    fn default() -> Self {
+        Self::from(PathBuf::new())
+    }
+}
+
+impl<P: Into<PathBuf>> From<P> for ReadRoot {
+    fn from(path: P) -> Self {
+        Self { path: path.into(), fence: None, max_bytes: MAX_BYTES }
+    }
+}
+
+impl Deref for ReadRoot {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.path
+    }
+}
+
+impl AsRef<Path> for ReadRoot {
+    fn as_ref(&self) -> &Path {
+        &self.path
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn only_regular_files_within_the_limit_are_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = ReadRoot::from(dir.path());
+        assert_eq!(root.read("/dev/zero").unwrap_err().to_string(), "not a regular file");
+        rustix::fs::mkfifoat(rustix::fs::CWD, root.join("pipe"), rustix::fs::Mode::RWXU).unwrap();
+        let confined = ReadRoot::confined(&root, []).unwrap();
+        assert!(root.read("pipe").is_err() && confined.read("pipe").is_err());
+        File::create(root.join("sparse")).unwrap().set_len(1 << 40).unwrap();
+        assert_eq!(root.read("sparse").unwrap_err().to_string(), "it is larger than 64 MiB");
+    }
+
+    #[test]
+    fn a_dangling_link_is_not_a_missing_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = ReadRoot::from(dir.path());
+        assert_eq!(root.read_if_there("link").unwrap(), None);
+        symlink("nowhere", root.join("link")).unwrap();
+        assert_eq!(root.read_if_there("link").unwrap_err().kind(), ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_confined_root_reads_what_ends_inside_or_is_allowed() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().canonicalize().unwrap();
+        for name in ["tree", "secret", "allowed"] {
+            fs::create_dir(top.join(name)).unwrap();
+            fs::write(top.join(name).join("file"), name).unwrap();
+            symlink(top.join(name), top.join(format!("tree/absolute-{name}"))).unwrap();
+            symlink(format!("../{name}/file"), top.join(format!("tree/relative-{name}"))).unwrap();
+        }
+        let root = ReadRoot::confined(&top.join("tree"), [top.join("allowed")]).unwrap();
+        for form in ["absolute-NAME/file", "relative-NAME", "../NAME/file"] {
+            let path = |name| form.replace("NAME", name);
+            assert_eq!(root.text(path("tree")).as_deref(), Some("tree"), "{form}");
+            assert_eq!(root.text(path("allowed")).as_deref(), Some("allowed"), "{form}");
+            let refusal = root.read(path("secret")).unwrap_err().to_string();
+            assert!(refusal.contains(&format!("--inputs {}/secret/file", top.display())), "{refusal}");
+            assert_eq!(ReadRoot::from(&*root).text(path("secret")).as_deref(), Some("secret"), "{form}");
+        }
+        assert!(root.list("absolute-secret").is_err() && root.at("absolute-secret").open("file").is_err());
+    }
+}

@@ -1,0 +1,169 @@
+//! Random trees of every kind, in which any path may be a link to the outside. `FLOTILLA_LINK_TREES` is their number, and
+//! `FLOTILLA_LINK_SEED` the seed of the first one.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use crate::sandbox::sandboxed;
+use crate::support::{Fixture, Ran};
+use crate::trees::{CANARY, User, below, scripts};
+
+/// The number of kinds of trees.
+const KINDS: u64 = 4;
+/// Paths that the runner reads or writes if they exist, or that the options below name.
+const OPTIONAL: [&str; 8] = [
+    "runner.toml",
+    ".flotilla",
+    "out/.flotilla",
+    "reports/junit.xml",
+    "reports/known.txt",
+    "kept",
+    "DEPS",
+    "features.txt",
+];
+/// Every report that the tree could redirect.
+const OPTIONS: [&str; 4] = [
+    "--no-variants",
+    "--junitout=reports/junit.xml",
+    "--write-expectations=reports/known.txt",
+    "--keep-compiled=kept",
+];
+
+fn v8() -> Fixture {
+    let tree = Fixture::with(&[("dir/fails", "# // Files: test/mjsunit/lib.js\nexit 1")]);
+    tree.file("test/mjsunit/lib.js", "");
+    tree.file("out/icudtl.dat", "");
+    tree.file("test/message/message.status", "[\n]\n");
+    tree.file("test/message/a.js", "echo new");
+    tree.file("test/message/a.out", "old\n");
+    tree
+}
+
+fn test262() -> Fixture {
+    let tree = scripts("", "");
+    fs::remove_dir_all(tree.path("test")).unwrap();
+    for file in ["harness/assert.js", "harness/sta.js", "harness/more.js", "test/language/x_FIXTURE.js"] {
+        tree.file(file, "");
+    }
+    let head = "/*---\nflags: [noStrict]\nincludes: [more.js]\n---*/\n";
+    tree.file("test/language/a.js", format!("{head}// import\nthrow 1"));
+    tree.file("test/language/b_FIXTUREx.js", format!("{head}throw 2"));
+    tree.file("test/language/b_FIXTUREx.default.js", head);
+    tree
+}
+
+fn node() -> Fixture {
+    Fixture::node(&[
+        ("parallel/test-a.js", "exit 1"),
+        ("parallel/parallel.status", "prefix parallel"),
+        ("message/a.js", "echo new"),
+        ("message/a.out", "old"),
+    ])
+}
+
+fn custom() -> Fixture {
+    let more = "dir = 'cases'\ninputs = ['data/deep/file']\n[judge]\nexpected = '{dir}/{name}.out'\n\
+                [[expect]]\ntests = 'other'\nsetup = ['{root}/tools/setup']\n";
+    let tree = scripts(more, "");
+    tree.file("test/s/cases/a.sh", "cat data/deep/file");
+    tree.file("test/s/cases/a.out", "old\n");
+    tree.file("test/s/s.status", "[\n]\n");
+    tree.file("data/deep/file", "new\n");
+    tree.file("tools/setup", "");
+    tree
+}
+
+/// Replaces a path of the tree by a link to `target`, where canaries have the same names as what was there.
+fn plant(path: &Path, target: &Path, is_absolute: bool) {
+    fs::create_dir_all(target.parent().unwrap()).unwrap();
+    if path.is_dir() || !path.exists() && path.extension().is_none() {
+        fs::create_dir(target).unwrap();
+        for entry in below(path) {
+            let copy = target.join(entry.strip_prefix(path).unwrap());
+            if entry.is_dir() { fs::create_dir(copy).unwrap() } else { fs::write(copy, CANARY).unwrap() }
+        }
+        fs::write(target.join(format!("test-{CANARY}.js")), CANARY).unwrap();
+        let _ = fs::remove_dir_all(path);
+    } else {
+        fs::write(target, CANARY).unwrap();
+        let _ = fs::remove_file(path);
+    }
+    let upwards: PathBuf = path.iter().skip(2).map(|_| "..").collect();
+    let text = if is_absolute { target.to_owned() } else { upwards.join(target.strip_prefix("/").unwrap()) };
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    symlink(text, path).unwrap();
+}
+
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    below(dir).into_iter().map(|path| (path.clone(), fs::read(path).ok())).collect()
+}
+
+/// Runs a tree in the sandbox, if there is one, and on a worker.
+fn run_all(user: &User, tree: &Fixture, has_sandbox: bool, more: &[&str]) -> Vec<Ran> {
+    fs::create_dir_all(tree.path("reports")).unwrap();
+    let mut runs = vec![user.run_on_worker(tree, &[&OPTIONS[..], &["--untrusted-tree"]].concat())];
+    if has_sandbox {
+        runs.push(user.run(tree, &[&OPTIONS[..], &["--sandbox", "-j1"], more].concat()));
+    }
+    runs
+}
+
+fn check_trees(kind: u64, make: fn() -> Fixture) {
+    let number = |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
+    let (count, first) = (number("FLOTILLA_LINK_TREES", 200), number("FLOTILLA_LINK_SEED", 0));
+    let has_sandbox = sandboxed(&make()).is_some();
+    // Without links, tests run and fail, so that their files are read, kept and shown.
+    for ran in run_all(&User::new(), &make(), has_sandbox, &[]) {
+        assert_eq!(ran.code(), Some(1), "{}", ran.all());
+    }
+    for seed in (first..first + count).filter(|seed| seed % KINDS == kind) {
+        let (user, tree, mut dice) = (User::new(), make(), fastrand::Rng::with_seed(seed));
+        let mut paths = below(&tree.root());
+        paths.extend(["reports"].iter().chain(&OPTIONAL).map(|path| tree.root().join(path)));
+        // Each path has its turn, alone or with a second one.
+        let own = paths[(seed / KINDS) as usize % paths.len()].clone();
+        let other = paths[dice.usize(..paths.len())].clone();
+        let is_apart = !own.starts_with(&other) && !other.starts_with(&own);
+        let has_second = seed / KINDS >= paths.len() as u64 && is_apart;
+        let planted = if has_second { vec![own, other] } else { vec![own] };
+        for (index, path) in planted.iter().enumerate() {
+            plant(path, &user.path(&format!("outside/{index}")), dice.bool());
+        }
+        let before = contents(&user.path("outside"));
+        let more: &[&str] = if dice.bool() { &["--update"] } else { &[] };
+        for ran in run_all(&user, &tree, has_sandbox, more) {
+            let all = ran.all();
+            assert!(!all.contains(CANARY) && !all.contains("panicked"), "seed {seed}, {planted:?}: {all}");
+        }
+        assert!(contents(&user.path("outside")) == before, "seed {seed}, {planted:?}: changed");
+        assert!(!user.has_sent_canary(), "seed {seed}, {planted:?}: sent");
+        // Reports, records and kept files are printed too, sooner or later.
+        let written = below(&tree.root()).into_iter().chain(below(&user.path(".cache")));
+        for path in written.filter(|path| !path.is_symlink() && path.is_file()) {
+            let text = String::from_utf8_lossy(&fs::read(&path).unwrap()).into_owned();
+            assert!(!text.contains(CANARY), "seed {seed}, {planted:?}: copied to {}", path.display());
+        }
+    }
+}
+
+#[test]
+fn no_link_in_a_tree_of_v8_leads_to_a_canary() {
+    check_trees(0, v8);
+}
+
+#[test]
+fn no_link_in_a_checkout_of_test262_leads_to_a_canary() {
+    check_trees(1, test262);
+}
+
+#[test]
+fn no_link_in_a_checkout_of_node_leads_to_a_canary() {
+    check_trees(2, node);
+}
+
+#[test]
+fn no_link_in_a_tree_of_custom_suites_leads_to_a_canary() {
+    check_trees(3, custom);
+}
