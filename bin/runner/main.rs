@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
-use flotilla_actors::execution::process::keep_descriptors;
 use flotilla_actors::kit::explain_thread_panics;
+use flotilla_os::keep_descriptors;
 
 use crate::helper_process;
 use crate::runner::cli::{Cli, command_line};

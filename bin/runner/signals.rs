@@ -4,8 +4,8 @@ use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use flotilla_actors::execution::process::is_ignored;
 use flotilla_messages::StopReason;
+use flotilla_os::is_ignored;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 /// Catches SIGINT, SIGTERM and SIGHUP from its start on. Unless a run handles them, a thread ends the program: what the

@@ -78,10 +78,11 @@ const BIN: Rule = &[
 ];
 
 /// Each crate with its rule, if it has one.
-const CRATES: [(&str, Rule); 6] = [
+const CRATES: [(&str, Rule); 7] = [
     ("messages/src", &[]),
     ("suites/src", SUITES),
     ("actors/src", ACTORS),
+    ("actors/os/src", &[]),
     ("actors/remote/src", &[]),
     ("actors/remote/wrapper/src", &[]),
     ("bin", BIN),
@@ -93,9 +94,13 @@ fn crates() -> impl Iterator<Item = (&'static str, Modules)> {
     CRATES.iter().map(|(dir, _)| (*dir, Modules::read(&root.join(dir))))
 }
 
-/// Returns the number of imports or types that a crate must exceed: fewer mean that its files were not understood.
-fn too_few(dir: &str) -> usize {
-    if dir.starts_with("actors/remote/") { 3 } else { 50 }
+/// Returns the number of imports or types that a crate has at least: fewer mean that its files were not understood.
+fn fewest(dir: &str) -> usize {
+    match dir {
+        "actors/os/src" => 0,
+        "actors/remote/src" | "actors/remote/wrapper/src" => 4,
+        _ => 51,
+    }
 }
 
 /// Returns the imports that are part of a circle: those whose target leads back to their source.
@@ -161,7 +166,7 @@ fn modules_do_not_import_one_another_in_circles() {
 fn files_do_not_import_one_another_in_circles() {
     for (dir, modules) in crates() {
         let imports = modules.between_files();
-        assert!(imports.len() > too_few(dir), "the imports of {dir} are found at all: {}", imports.len());
+        assert!(imports.len() >= fewest(dir), "the imports of {dir} are found at all: {}", imports.len());
         let circle = circle(&imports);
         assert!(circle.is_empty(), "{dir}: {circle:#?}");
     }
@@ -175,6 +180,19 @@ fn a_mod_rs_and_a_lib_rs_only_declare_modules_and_pass_names_on() {
             assert!(items.is_empty(), "{dir}: {}: move to a file with a name: {items:#?}", root.join("::"));
         }
     }
+}
+
+#[test]
+fn unsafe_code_is_forbidden_in_all_crates_but_one() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let manifest = |dir: &str| -> toml::Value {
+        toml::from_str(&fs::read_to_string(root.join(dir).join("Cargo.toml")).unwrap()).unwrap()
+    };
+    let workspace = &manifest(".")["workspace"];
+    assert_eq!(workspace["lints"]["rust"]["unsafe_code"].as_str(), Some("forbid"));
+    let members = workspace["members"].as_array().unwrap().iter().map(|dir| dir.as_str().unwrap());
+    let has_own_lints = |dir: &&str| manifest(dir)["lints"].get("workspace").is_none();
+    assert_eq!(Vec::from_iter(members.chain(["."]).filter(has_own_lints)), ["actors/os"]);
 }
 
 /// Names that several types of a crate may have, because each belongs to its module.
@@ -198,7 +216,7 @@ fn a_types_name_stands_for_one_thing_in_its_crate() {
                 }
             }
         }
-        assert!(known.len() > too_few(dir), "the types of {dir} are found at all: {}", known.len());
+        assert!(known.len() >= fewest(dir), "the types of {dir} are found at all: {}", known.len());
     }
     assert!(twice.is_empty(), "{twice:#?}");
 }

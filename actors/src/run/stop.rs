@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::AsFd;
 
 use actix_rt::signal::unix::{SignalKind, signal};
+use flotilla_os::is_ignored;
 use rustix::fs::{FileType, fstat};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use tokio::io::Interest;
@@ -13,7 +14,6 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use super::event::RunEvent;
 use super::request::StopRequest;
 use super::suspend_signal::SuspendSignal;
-use crate::execution::process::is_ignored;
 
 /// Where requests to stop come from.
 pub enum StopSource {

@@ -19,7 +19,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use fork::Fork;
+use flotilla_os::Forked;
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitId, WaitIdOptions, getpid, getppid, setpgid, waitid};
 
@@ -62,10 +62,10 @@ impl ForkServer {
     /// Forks. Returns `None` in the fork, and itself in the server once the fork has ended.
     ///
     /// # Errors
-    /// The system cannot fork, or the worker has left. In the fork: the server has ended.
+    /// This process has threads, the system cannot fork, or the worker has left. In the fork: the server has ended.
     pub fn fork(mut self) -> io::Result<Option<Self>> {
         let server = getpid();
-        let Fork::Parent(raw) = fork::fork()? else {
+        let Forked::Parent(raw) = flotilla_os::fork()? else {
             // If the server is killed before it has sent this process's id, the worker cannot end this process.
             #[cfg(target_os = "linux")]
             let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));

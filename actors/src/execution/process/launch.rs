@@ -17,12 +17,6 @@ use crate::execution::marker;
 use crate::execution::orphans::Orphans;
 use crate::kit::THREAD_LIMIT;
 
-/// Makes sure that processes get no descriptors but their standard streams, whatever this process has inherited from
-/// its parent. What it opens itself is never passed on. Call it when the program starts.
-pub fn keep_descriptors() {
-    close_fds::set_fds_cloexec(3, &[]);
-}
-
 /// A command to start.
 #[derive(Clone, Copy, Debug)]
 pub struct Launch<'a> {

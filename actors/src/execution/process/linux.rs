@@ -1,11 +1,11 @@
 //! Detects the end of the leader by a pidfd (Linux 5.3): no thread, no signal handler, no race with pid reuse.
 
-use std::fs;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use flotilla_os::is_ignored;
 use rustix::process::{Pid, PidfdFlags, getpid, pidfd_open};
 use signal_hook::consts::SIGCHLD;
 
@@ -35,14 +35,6 @@ impl EndWatch for Pidfd {
         self.0 = None;
         Ok(())
     }
-}
-
-/// Returns true if this process ignores the signal with this number, as it may have inherited from its parent.
-pub fn is_ignored(signal: i32) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).map(str::trim);
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask, 16).ok()).unwrap_or(0);
-    ignored >> (signal - 1) & 1 == 1
 }
 
 /// Makes sure that this process learns how its children end.

@@ -50,12 +50,10 @@ mod worker;
 pub use capture::LongReader;
 pub use clock::PausedProcess;
 pub use forks::{FORK_SERVER, ForkServer};
-pub use launch::{Launch, Launcher, ProcessError, Wiring, has_execute_bit, keep_descriptors};
+pub use launch::{Launch, Launcher, ProcessError, Wiring, has_execute_bit};
 #[cfg(target_os = "linux")]
-pub use linux::{is_ignored, keep_child_status};
+pub use linux::keep_child_status;
 pub use live_output::{LiveOutput, OutputViewer, PrintedTo};
-#[cfg(not(target_os = "linux"))]
-pub use portable::is_ignored;
 pub use resident::Resident;
 pub use stop_signal::{StopSignal, StopStage};
 pub use worker::{Ended, Limits, Worker};

@@ -11,12 +11,6 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use super::end_watch::EndWatch;
 
-/// Whether this process ignores a signal: such systems do not say.
-#[cfg(not(target_os = "linux"))]
-pub fn is_ignored(_signal: i32) -> bool {
-    false
-}
-
 /// A watch of one child at a time: the thread waits for it without reaping it, then writes a byte into a pipe.
 pub(super) struct WaitThread {
     children: Sender<Pid>,
