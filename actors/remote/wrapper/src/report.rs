@@ -68,6 +68,7 @@ impl Report {
             text.split('\n').filter_map(move |it| it.strip_prefix(key)?.strip_prefix(' '))
         };
         let one = |key| all(key).next();
+        let absolute = |key| one(key).filter(|path| path.starts_with('/'));
         let ending = match (one("code"), one("signal"), one("unstarted")) {
             (Some(code), None, None) => Ending::Code(code.parse().ok()?),
             (None, Some(signal), None) => Ending::Signal(signal.parse().ok()?),
@@ -82,8 +83,8 @@ impl Report {
             timed_out: one("timed-out")?.parse().ok()?,
             duration: Duration::from_nanos(one("nanoseconds")?.parse().ok()?),
             written: [one("stdout")?.parse().ok()?, one("stderr")?.parse().ok()?],
-            root: one("root")?.into(),
-            tmp: one("tmp")?.into(),
+            root: absolute("root")?.into(),
+            tmp: absolute("tmp")?.into(),
             left_behind: all("left").map(left).collect::<Option<_>>()?,
         })
     }
@@ -107,13 +108,14 @@ mod tests {
                 timed_out,
                 duration: Duration::from_nanos(nanos),
                 written,
-                root: name.clone(),
+                root: format!("/{name}"),
                 tmp: "/t".into(),
                 left_behind: vec![(7, name)],
             };
             let text = report(name.clone()).to_string();
             prop_assert_eq!(Report::read(&text), Some(report(name.replace('\n', " "))));
             prop_assert_eq!(Report::read(text.split_once("tmp").unwrap().0), None);
+            prop_assert_eq!(Report::read(&text.replace("tmp /t", "tmp t")), None);
         }
     }
 }

@@ -57,26 +57,29 @@ impl ClientPaths {
     /// Replaces the paths that begin before `until`. Returns the text up to the end of the last one, at least up to
     /// `until`, and where that is in `bytes`.
     fn replaced<'a>(&self, bytes: &'a [u8], until: usize) -> (Cow<'a, [u8]>, usize) {
-        let finders: Vec<_> = self
+        // Each text is searched for in one pass: a server of `--remote` chooses both the paths and the output.
+        let mut searches: Vec<_> = self
             .rewrite
             .iter()
             .filter(|(from, _)| (1..=bytes.len()).contains(&from.len()))
-            .map(|(from, to)| (memchr::memmem::Finder::new(from), to))
+            .map(|(from, to)| (memchr::memmem::find_iter(bytes, from).peekable(), from.len(), to))
             .collect();
         let mut written: Option<Vec<u8>> = None;
         let mut at = 0;
         loop {
-            let rest = &bytes[at..];
-            let found = finders
-                .iter()
-                .filter_map(|(finder, to)| Some((finder.find(rest)?, finder.needle().len(), to)))
+            let found = searches
+                .iter_mut()
+                .filter_map(|(places, length, to)| {
+                    while places.next_if(|place| *place < at).is_some() {}
+                    Some((*places.peek()?, *length, *to))
+                })
                 .min_by_key(|(place, ..)| *place)
-                .filter(|(place, ..)| at + place < until);
+                .filter(|(place, ..)| *place < until);
             let Some((place, length, to)) = found else { break };
             let written = written.get_or_insert_with(Vec::new);
-            written.extend_from_slice(&rest[..place]);
+            written.extend_from_slice(&bytes[at..place]);
             written.extend_from_slice(to);
-            at += place + length;
+            at = place + length;
         }
         let end = at.max(until);
         match written {
@@ -181,6 +184,20 @@ mod tests {
         );
         assert_eq!(rewritten("/w/roo /w"), "/w/roo /w");
         assert_eq!(rewritten(""), "");
+    }
+
+    #[test]
+    fn the_path_that_begins_first_is_replaced_and_then_the_first_in_the_list() {
+        let client = ClientPaths::of(Path::new("/t/root"), Path::new("/t"), "/v8", &[]);
+        assert_eq!(client.rewrite_text("/t/root/t /t/roo /t/root".into()), "/v8$TMPDIR $TMPDIR/roo /v8");
+    }
+
+    /// After each match, the other paths were searched for in all the rest. This would have taken hours.
+    #[test]
+    fn an_output_that_has_nothing_but_paths_is_read_once() {
+        let root = "/a".repeat(1000) + "/tree";
+        let client = ClientPaths::of(Path::new(&root), Path::new("/a"), "/v8", &[]);
+        assert!(client.rewrite_text("/a".repeat(500_000)) == "$TMPDIR".repeat(500_000));
     }
 
     /// A missing expected file was reported with its path on the peer, so reports differed from those of a local run.
