@@ -23,11 +23,17 @@ const OF_GOOGLE_TEST: [&str; 12] = [
     "TEST_PREMATURE_EXIT_FILE",
 ];
 
+/// The start of the variables that are settings of the runner. They may hold tokens.
+const OF_RUNNER: &str = "FLOTILLA_RUNNER__";
+
 /// The environment of every test, and of commands that list tests: this process's, without [`OF_GOOGLE_TEST`], as the
-/// runner itself chooses the tests. Unless it is kept, LANG is English (V8 9.2 `base_runner.py`).
+/// runner itself chooses the tests, and without `FLOTILLA_RUNNER__*`. Unless it is kept, LANG is English (V8 9.2
+/// `base_runner.py`).
 pub fn of_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {
     let is_removed = |name: &OsString| {
-        OF_GOOGLE_TEST.iter().any(|removed| name == removed) || !keeps_lang && name == "LANG"
+        OF_GOOGLE_TEST.iter().any(|removed| name == removed)
+            || name.as_encoded_bytes().starts_with(OF_RUNNER.as_bytes())
+            || !keeps_lang && name == "LANG"
     };
     let mut env: Vec<_> = std::env::vars_os().filter(|(name, _)| !is_removed(name)).collect();
     if !keeps_lang {

@@ -158,7 +158,8 @@ pub fn invocation(root: &Path) -> RunInfo {
     }
 }
 
-/// Returns the values that a log must not have: those of `--env`, and those that become part of commands.
+/// Returns the values that a log must not have: those of `--env`, those that become part of commands, and the headers
+/// for `--remote`.
 pub fn secrets(settings: &Settings) -> Secrets {
     let mut secrets = Secrets::default();
     for word in settings.env.iter().map(String::as_str).chain(SANITIZER_OPTIONS) {
@@ -166,6 +167,13 @@ pub fn secrets(settings: &Settings) -> Secrets {
         let typed = word.split_once('=').map(|(name, value)| (name, OsString::from(value)));
         if let Some((name, value)) = typed.or_else(|| Some((word, std::env::var_os(word)?))) {
             secrets.add(name, &text_of(value));
+        }
+    }
+    for (name, value) in settings.remote.iter().flat_map(|remote| &remote.headers) {
+        secrets.add(name, value);
+        // The token of `Bearer TOKEN` may also be printed alone.
+        if let Some((_scheme, token)) = value.split_once(' ') {
+            secrets.add(name, token);
         }
     }
     secrets

@@ -3,9 +3,9 @@
 use flotilla_messages::for_tests::skipped;
 use serde_json::json;
 
-use crate::checks::{ALL_PASSED, Running, ends, is_as_here, sleepers};
+use crate::checks::{ALL_PASSED, Running, command, ends, is_as_here, sleepers};
 use crate::site::Site;
-use crate::support::{self, Fixture};
+use crate::support::{self, Fixture, Ran};
 
 const THERE: [&str; 3] = ["--remote=grpc://10.77.0.11:50051/main", "--remote-jobs=4", "--local-jobs=0"];
 
@@ -78,4 +78,22 @@ fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
     );
     site.configure("remote.platform = { OSFamily = 'plan9' }");
     ends(&site.ran(&tree.root(), &THERE[..1]), 0, &["1 passed"]);
+}
+
+/// This needs no server. 0.0.0.0 is no address of loopback, but does not leave the machine either.
+#[test]
+fn headers_that_others_could_read_on_their_way_get_a_warning() {
+    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let warns = |url: &str, variables: &[(&str, &str)]| {
+        let mut run = command(&tree.root(), &home.root(), &["--remote", url]);
+        let ran = Ran(run.envs(variables.iter().copied()).output().unwrap());
+        ends(&ran, 0, &["1 passed"]);
+        ran.stderr().contains("warning: remote.headers go to ")
+    };
+    let header = [("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "secret")];
+    assert!(warns("grpc://0.0.0.0:1", &header));
+    assert!(!warns("grpc://0.0.0.0:1", &[]));
+    for url in ["grpcs://0.0.0.0:1", "grpc://127.0.0.1:1", "grpc://[::1]:1", "grpc://localhost:1"] {
+        assert!(!warns(url, &header), "{url}");
+    }
 }

@@ -83,6 +83,17 @@ fn values_of_variables_are_in_no_event_record_or_log() {
     assert_eq!(replayed.replace('\'', ""), hidden.replace('\'', ""));
 }
 
+#[test]
+fn settings_reach_no_test_and_headers_are_in_no_log() {
+    let tree = Fixture::with(&[("tells", "echo \"[$FLOTILLA_RUNNER__REMOTE__HEADERS__KEY] $COPY\"; exit 1")]);
+    let variables = [("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "Bearer hush-1"), ("COPY", "hush-1")];
+    let ran = ended(command(&tree, "--no-variants --events=log").envs(variables).spawn().unwrap(), 1);
+    says(&ran, "[] hush-1");
+    for log in [text(&tree, "log"), record(&tree)] {
+        assert!(log.contains("[] ${key}") && !log.contains("hush"), "{log}");
+    }
+}
+
 /// The stored logs must never be changed. A new version adds its own.
 #[test]
 fn logs_of_older_and_newer_versions_are_read() {

@@ -120,6 +120,9 @@ fn gateway(
     if !url.tls && (ca.is_some() || certificate.is_some()) {
         return Err("remote.ca and remote.certificate need an address that begins with grpcs://".into());
     }
+    if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
+        notice!("runner: warning: remote.headers go to {} unencrypted: use grpcs://", url.authority);
+    }
     Ok(Arc::new(RemoteGateway::new(RemoteSettings {
         authority: url.authority,
         tls: url.tls,
@@ -138,6 +141,18 @@ fn gateway(
         digests: cache_directory().map(|dir| dir.join("remote")),
         builtin: crate::helper_process::shell_command(program),
     })))
+}
+
+/// Whether `HOST[:PORT]` certainly is this machine.
+#[cfg(feature = "remote")]
+fn is_loopback(authority: &str) -> bool {
+    let host = match authority.strip_prefix('[') {
+        Some(ipv6) => ipv6.split(']').next(),
+        None => authority.split(':').next(),
+    };
+    host.is_some_and(|host| {
+        host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+    })
 }
 
 #[cfg(not(feature = "remote"))]
