@@ -21,7 +21,7 @@ pub fn export(mut record: File) -> io::Result<Vec<u8>> {
         let mut archive = ZipArchiveWriter::new(Vec::new());
         let modified = UtcDateTime::from_unix(record.metadata()?.mtime());
         let (mut entry, config) =
-            archive.new_file(ENTRY).last_modified(modified).unix_permissions(0o100_644).start()?;
+            archive.new_file(ENTRY).last_modified(modified).unix_permissions(0o100_600).start()?;
         let mut writer = config.wrap(&mut entry);
         io::copy(&mut record, &mut writer)?;
         let (_, descriptor) = writer.finish()?;

@@ -94,6 +94,26 @@ fn settings_reach_no_test_and_headers_are_in_no_log() {
     }
 }
 
+#[test]
+fn only_their_owner_can_read_logs_and_exports() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    for file in ["old.log", "old.zip"] {
+        tree.file(file, "");
+        std::fs::set_permissions(tree.path(file), PermissionsExt::from_mode(0o644)).unwrap();
+    }
+    for (words, file) in [
+        ("--events", "new.log"),
+        ("--events", "old.log"),
+        ("runs export", "new.zip"),
+        ("runs export", "old.zip"),
+    ] {
+        runner(&tree, &format!("{words} {file}"), 0);
+        assert_eq!(tree.path(file).metadata().unwrap().permissions().mode() & 0o777, 0o600, "{file}");
+    }
+}
+
 /// The stored logs must never be changed. A new version adds its own.
 #[test]
 fn logs_of_older_and_newer_versions_are_read() {

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,6 +13,9 @@ use super::delivery::{Delivery, PipeReport};
 
 /// The number of links that the kernel follows in one path.
 const MOST_LINKS: u32 = 40;
+
+/// The mode of a file that only its owner may read.
+pub(super) const PRIVATE_MODE: u32 = 0o600;
 
 /// Why a report cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -95,8 +98,20 @@ impl ReportFile {
     /// # Errors
     /// [`ReportError`] with the system's error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
+        self.write_with(bytes, None)
+    }
+
+    /// As [`Self::write`], but only its owner can read the file.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
+        self.write_with(bytes, Some(Permissions::from_mode(PRIVATE_MODE)))
+    }
+
+    fn write_with(&self, bytes: &[u8], permissions: Option<Permissions>) -> Result<(), ReportError> {
         let written = match &self.target {
-            Target::Replaced(path) => replace(path, bytes, None),
+            Target::Replaced(path) => replace(path, bytes, permissions),
             Target::Open(file) => match (&*file).write_all(bytes) {
                 // The reader of standard output has closed the pipe.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -182,7 +197,7 @@ pub(super) fn followed(path: &Path) -> PathBuf {
 /// file, if they are not the usual ones. `path` must be [`followed`] already.
 pub(super) fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
     let (dir, name) = directory_and_name(path)?;
-    let mut draft = dir.draft(name, Draft::USUAL_MODE)?;
+    let mut draft = dir.draft(name, permissions.as_ref().map_or(Draft::USUAL_MODE, Permissions::mode))?;
     draft.file.write_all(bytes)?;
     permissions.map_or(Ok(()), |permissions| draft.file.set_permissions(permissions))?;
     draft.replace()

@@ -1,16 +1,16 @@
 //! The files of all reports of a run.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_roots::ReadRoot;
+use flotilla_roots::{Draft, ReadRoot};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::delivery::{Delivery, STALL, no_reader, open_pipe};
-use super::file::{ReportError, ReportFile, followed, refuse_links, standard_stream};
+use super::file::{PRIVATE_MODE, ReportError, ReportFile, followed, refuse_links, standard_stream};
 
 /// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
 #[derive(Debug, Default)]
@@ -42,18 +42,28 @@ impl ReportFiles {
     /// # Errors
     /// The same.
     pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
+        self.log_with(path, append, Draft::USUAL_MODE)
+    }
+
+    fn log_with(&mut self, path: &Path, append: bool, mode: u32) -> Result<ReportLog, ReportError> {
         self.take(path)?;
         let open = || match standard_stream(path)? {
             Some(stream) => Ok(stream),
             None if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_fifo()) => open_pipe(path),
-            None => OpenOptions::new().write(true).create(true).append(append).truncate(!append).open(path),
+            None => OpenOptions::new()
+                .write(true)
+                .create(true)
+                .append(append)
+                .truncate(!append)
+                .mode(mode)
+                .open(path),
         };
         let file = open().map_err(|source| ReportError::new(path, source))?;
         Ok(ReportLog { file, stalled: false, delivery: Arc::clone(&self.delivery) })
     }
 
     /// As [`Self::log`], for a file that stays open in `opened` for later runs, unless one is there already. It is
-    /// locked, which tells its readers that more may come.
+    /// locked, which tells its readers that more may come. Only its owner can read it.
     ///
     /// # Errors
     /// The same.
@@ -64,9 +74,13 @@ impl ReportFiles {
                 file
             }
             None => {
-                let file = opened.insert(self.log(path, false)?.file);
+                let file = opened.insert(self.log_with(path, false, PRIVATE_MODE)?.file);
                 if file.metadata().is_ok_and(|file| file.is_file()) {
                     let _ = file.try_lock();
+                    // The file may be older than this run. Some file systems have no modes.
+                    if matches!(standard_stream(path), Ok(None)) {
+                        let _ = file.set_permissions(Permissions::from_mode(PRIVATE_MODE));
+                    }
                 }
                 file
             }

@@ -169,7 +169,7 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
     let store = place.store()?;
     let zip =
         record::export(store.file(number)?).map_err(|error| RecordError::Read(store.path(number), error))?;
-    write_file(&args.file, &zip)
+    write_file(&args.file, |file| file.write_private(&zip))
 }
 
 fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::error::RunsError;
 use crate::format;
 use crate::record::{RecordError, RunReader, RunRef};
-use crate::report::ReportFiles;
+use crate::report::{ReportError, ReportFile, ReportFiles};
 use crate::runner::error::AppError;
 use crate::runner::reporters::interrupted;
 use crate::runner::run::LOST_REPORT;
@@ -25,10 +25,13 @@ pub fn check_output(path: &Path) -> Result<(), RunsError> {
 }
 
 /// Writes a file as the reports of a run are written: whole or not at all. Returns the exit code.
-pub fn write_file(path: &Path, bytes: &[u8]) -> Result<u8, RunsError> {
+pub fn write_file(
+    path: &Path,
+    write: impl FnOnce(ReportFile) -> Result<(), ReportError>,
+) -> Result<u8, RunsError> {
     check_output(path)?;
     let mut files = ReportFiles::default();
-    if let Err(error) = files.file(path)?.write(bytes) {
+    if let Err(error) = write(files.file(path)?) {
         notice!("runner: {error}");
     }
     Ok(if actix_rt::System::new().block_on(files.finish(interrupted())) { 0 } else { LOST_REPORT })

@@ -59,7 +59,8 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
     };
     let about = AboutRun { title: title(&reader), facts: facts(&reader), state: reader.state(), changes };
     // A log that was played has an end, if only one that says that it has none.
-    write_file(&args.html, report.file(&*reader.cases(), about).unwrap_or_default().as_bytes())
+    let html = report.file(&*reader.cases(), about).unwrap_or_default();
+    write_file(&args.html, |file| file.write(html.as_bytes()))
 }
 
 /// Writes the trace of a run.
@@ -68,7 +69,7 @@ pub fn trace(place: &RecordPlace, args: &TraceArgs) -> Result<u8, RunsError> {
     let mut timeline = timeline(&reader);
     reader.play(&mut |event| timeline.event(event))?;
     warn_if_unfinished(&reader);
-    write_file(&args.file, report::trace(&timeline.tracks()).as_bytes())
+    write_file(&args.file, |file| file.write(report::trace(&timeline.tracks()).as_bytes()))
 }
 
 fn timeline(reader: &RunReader) -> Timeline {
