@@ -1,28 +1,32 @@
 //! A record in a zip file. Nothing is ever extracted, so the names in a foreign one are harmless.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
 
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
+
+use super::file::padding;
 
 /// The first bytes of a zip file.
 pub const ZIP: [u8; 4] = *b"PK\x03\x04";
 /// The name of the record in it.
 const ENTRY: &str = "events.ndjson.zst";
 
-/// Returns a zip file with this file of a record.
+/// Returns a zip file with this file of a record, which is padded to at least `least_size` bytes.
 ///
 /// # Errors
 /// The record cannot be read.
-pub fn export(mut record: File) -> io::Result<Vec<u8>> {
+pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
     let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
         let mut archive = ZipArchiveWriter::new(Vec::new());
         let modified = UtcDateTime::from_unix(record.metadata()?.mtime());
         let (mut entry, config) =
             archive.new_file(ENTRY).last_modified(modified).unix_permissions(0o100_600).start()?;
         let mut writer = config.wrap(&mut entry);
+        // The padding comes first, because the record of a killed run ends within a frame.
+        writer.write_all(&padding(&record, least_size)?)?;
         io::copy(&mut record, &mut writer)?;
         let (_, descriptor) = writer.finish()?;
         entry.finish(descriptor)?;

@@ -21,6 +21,9 @@ pub enum RecordError {
     /// This file has no log, or a damaged one: the line, from 1, and what is wrong there.
     #[error("cannot read {}: line {}: {}", .0.display(), .1, .2)]
     Invalid(PathBuf, u64, String),
+    /// This file would take too much memory or time for its size.
+    #[error("cannot read {}: it expands too much for its size; if you trust it, decompress it with zstd and import that", .0.display())]
+    TooCostly(PathBuf),
     /// This file or directory cannot be written.
     #[error("cannot write {}: {}", .0.display(), .1)]
     Write(PathBuf, io::Error),

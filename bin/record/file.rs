@@ -55,10 +55,13 @@ impl RecordFile {
         self.encoder.flush().map_err(RecordError::writing(&self.path))
     }
 
-    /// Ends the record, whose last line is given once more.
-    pub(super) fn finish(self, last: &[u8]) -> Result<(), RecordError> {
+    /// Ends the record, whose last line is given once more. It is padded to at least `least_size` bytes.
+    pub(super) fn finish(self, last: &[u8], least_size: u64) -> Result<(), RecordError> {
         let trailer = skippable(&[last, &(last.len() as u32).to_le_bytes()].concat());
-        let written = self.encoder.finish().and_then(|mut file| file.write_all(&trailer));
+        let written = self.encoder.finish().and_then(|mut file| {
+            file.write_all(&padding(&file.file, least_size)?)?;
+            file.write_all(&trailer)
+        });
         written.map_err(RecordError::writing(&self.path))
     }
 }
@@ -81,6 +84,14 @@ impl Write for LimitedFile {
 
 fn skippable(content: &[u8]) -> Vec<u8> {
     [&SKIPPABLE, &(content.len() as u32).to_le_bytes(), content].concat()
+}
+
+/// Returns a frame that makes a record at least this large; nothing if it is so already.
+pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
+    match least_size.min(MOST_BYTES).saturating_sub(record.metadata()?.len()) {
+        0 => Ok(Vec::new()),
+        missing => Ok(skippable(&vec![0; missing as usize])),
+    }
 }
 
 /// Returns the first frame of a record: what a checkout or an archive that brings a file cannot choose.

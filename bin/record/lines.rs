@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 
 use super::archive::{ZIP, record_in};
+use super::cost::LogCost;
 use super::error::RecordError;
 use super::file::{COMPRESSED, GrowingFile, SKIPPABLE};
-use super::form::line::LONGEST_LINE;
+use super::form::line::{EventLine, LONGEST_LINE};
 
-/// A foreign record may unpack to this many bytes, and this many times its size. Ordinary ones grow 10 to 20 times.
-const UNPACKED: (u64, u64) = (512 << 20, 50);
+/// The number of bytes of a line after which its cost is checked again.
+const PIECE: u64 = 64 << 10;
 /// The logarithm of the memory that a record may ask of the decoder: 8 MiB, as `zstd -19` does.
 const WINDOW_LOG: u32 = 23;
 
@@ -25,8 +26,10 @@ pub struct LogLines {
     pub line: Vec<u8>,
     /// Its number, from 1.
     number: u64,
-    /// The number of bytes that may follow.
-    room: u64,
+    /// The cost of the lines so far.
+    pub cost: LogCost,
+    /// The size that limits the cost, if it is not the length of the lines.
+    size: Option<u64>,
 }
 
 /// What comes next in a log.
@@ -48,13 +51,14 @@ impl LogLines {
             input: BufReader::new(input),
             line: Vec::new(),
             number: 1,
-            room: u64::MAX,
+            cost: LogCost::default(),
+            size: None,
         }
     }
 
     /// Reads a record, a zip file with one, or plain lines.
     pub fn of_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
-        let room = UNPACKED.1.saturating_mul(file.metadata()?.len()).saturating_add(UNPACKED.0);
+        let size = if is_own { u64::MAX } else { file.metadata()?.len() };
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         let whole = |file| Box::new(io::Cursor::new(start.clone()).chain(GrowingFile(file)));
@@ -65,7 +69,7 @@ impl LogLines {
         };
         let mut decoder = zstd::Decoder::new(packed)?;
         decoder.window_log_max(WINDOW_LOG)?;
-        Ok(Self { room: if is_own { u64::MAX } else { room }, ..Self::new(path, Box::new(decoder)) })
+        Ok(Self { size: Some(size), ..Self::new(path, Box::new(decoder)) })
     }
 
     /// Goes to the next line.
@@ -74,22 +78,40 @@ impl LogLines {
             self.line.clear();
             self.number += 1;
         }
-        let most = (LONGEST_LINE - self.line.len()) as u64;
-        match self.input.by_ref().take(most).read_until(b'\n', &mut self.line) {
-            Ok(_) if self.line.ends_with(b"\n") => {
-                let room = self.room.checked_sub(self.line.len() as u64);
-                self.room =
-                    room.ok_or_else(|| self.invalid(&"the record expands too much when decompressed"))?;
-                Ok(NextLine::Read)
-            }
-            Ok(_) if self.line.len() == LONGEST_LINE => {
-                Err(self.invalid(&format!("it is longer than {} MiB", LONGEST_LINE >> 20)))
-            }
-            Ok(_) => Ok(NextLine::End),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(NextLine::End),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(NextLine::NotYet),
-            Err(error) => Err(self.invalid(&error)),
+        loop {
+            let start = self.line.len();
+            let read = self.input.by_ref().take(PIECE).read_until(b'\n', &mut self.line);
+            self.cost.add_text(&self.line[start..]);
+            self.check_cost()?;
+            return match read {
+                Ok(_) if self.line.len() > LONGEST_LINE => {
+                    Err(self.invalid(&format!("it is longer than {} MiB", LONGEST_LINE >> 20)))
+                }
+                Ok(_) if self.line.ends_with(b"\n") => Ok(NextLine::Read),
+                Ok(0) => Ok(NextLine::End),
+                Ok(_) => continue,
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(NextLine::End),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(NextLine::NotYet),
+                Err(error) => Err(self.invalid(&error)),
+            };
         }
+    }
+
+    /// Parses the current line; `None` if its type is unknown.
+    pub fn parse(&mut self) -> Result<Option<EventLine>, RecordError> {
+        let parsed = EventLine::parse(self.line.trim_ascii_end()).map_err(|error| self.invalid(&error))?;
+        if let Some(parsed) = &parsed {
+            self.cost.add_repeats(&self.line, &parsed.body);
+            self.check_cost()?;
+        }
+        Ok(parsed)
+    }
+
+    fn check_cost(&self) -> Result<(), RecordError> {
+        if self.size.unwrap_or(self.cost.length) < self.cost.least_size() {
+            return Err(RecordError::TooCostly(self.path.clone()));
+        }
+        Ok(())
     }
 
     /// Returns the error for a fault in the current line.
@@ -102,22 +124,14 @@ impl LogLines {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
     use super::*;
 
-    fn fault_of(frames: usize, end: u8) -> String {
-        let mut line = vec![b' '; 1 << 20];
-        line.push(end);
-        let mut file = tempfile::NamedTempFile::new().unwrap();
-        file.write_all(&zstd::encode_all(&line[..], 1).unwrap().repeat(frames)).unwrap();
-        let mut lines = LogLines::of_file(Path::new("bomb"), file.reopen().unwrap(), false).unwrap();
-        (0..frames).find_map(|_| lines.advance().err()).unwrap().to_string()
-    }
-
     #[test]
-    fn a_bomb_is_refused() {
-        assert_eq!(fault_of(70, b' '), "cannot read bomb: line 1: it is longer than 64 MiB");
-        assert!(fault_of(600, b'\n').ends_with("the record expands too much when decompressed"));
+    fn an_endless_line_is_refused() {
+        let mut lines = LogLines::new(Path::new("log"), Box::new(io::repeat(b' ')));
+        assert_eq!(
+            lines.advance().unwrap_err().to_string(),
+            "cannot read log: line 1: it is longer than 64 MiB"
+        );
     }
 }

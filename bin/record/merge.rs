@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{RunStats, TestName};
 
+use super::cost::LogCost;
 use super::error::RecordError;
 use super::form::end::EndForm;
 use super::form::line::{CountsForm, EventLine, LineBody};
@@ -47,10 +48,13 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     }
     merger.parts = parts;
     let merged = add(store, &mut || merger.next_line());
-    // Only the end of a log shows that its run goes on or was killed, which explains more than any other error.
+    // Only the end of a log shows that its run goes on or was killed, which explains more than any other mismatch.
     let unfinished =
         |part: &mut RunReader| part.play(&mut |_| {}).ok().and_then(|()| check_whole(part).err());
-    merged.map_err(|error| merger.parts.iter_mut().find_map(unfinished).unwrap_or(error))
+    merged.map_err(|error| match error {
+        RecordError::Merge(_) => merger.parts.iter_mut().find_map(unfinished).unwrap_or(error),
+        error => error,
+    })
 }
 
 /// Makes a record of all lines, or none.
@@ -62,12 +66,15 @@ fn add(
     let number = file.number;
     let write = || {
         let mut bytes = Vec::new();
+        let mut cost = LogCost::default();
         while let Some(line) = next()? {
             bytes.clear();
             line.write(&mut bytes);
+            cost.add_text(&bytes);
+            cost.add_repeats(&bytes, &line.body);
             file.write(&bytes)?;
         }
-        file.finish(&bytes)
+        file.finish(&bytes, cost.least_size())
     };
     write().inspect_err(|_| store.remove(number))?;
     store.prune(number);
@@ -126,12 +133,10 @@ impl Merger {
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
         }
-        let new = start.builds.into_iter().filter(|build| {
-            !all.builds
-                .iter()
-                .any(|known| (&known.product, &known.variants) == (&build.product, &build.variants))
-        });
-        all.builds.extend(new.collect::<Vec<_>>());
+        let known: HashSet<_> = all.builds.iter().map(|build| (&build.product, &build.variants)).collect();
+        let mut new = start.builds;
+        new.retain(|build| !known.contains(&(&build.product, &build.variants)));
+        all.builds.extend(new);
     }
 
     fn next_line(&mut self) -> Result<Option<EventLine>, RecordError> {
@@ -243,12 +248,10 @@ impl Merger {
         all.timeout_fails |= end.timeout_fails;
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);
-        for omission in end.omissions {
-            // Shards of one tree leave out the same suites.
-            if !all.omissions.contains(&omission) {
-                all.omissions.push(omission);
-            }
-        }
+        all.omissions.extend(end.omissions);
+        // Shards of one tree leave out the same suites.
+        let mut seen = HashSet::new();
+        all.omissions.retain(|omission| seen.insert((omission.reason.clone(), omission.exit_code)));
         all.not_understood = all.not_understood.max(end.not_understood);
     }
 }

@@ -7,6 +7,7 @@
 //! | `secrets` | values that are in no line |
 //! | `writer` | the threads that write a log while its run goes on |
 //! | `lines` | from bytes to lines, within limits |
+//! | `cost` | what it costs to show a log, and the size that a record must have for it |
 //! | `reader` | from lines to events |
 //! | `cases` | the tests of a log, in place of the tree |
 //! | `file` | the file of a record |
@@ -17,6 +18,7 @@
 
 mod archive;
 mod cases;
+mod cost;
 mod encoder;
 mod error;
 mod file;

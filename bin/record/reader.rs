@@ -79,17 +79,17 @@ impl RunReader {
 
     /// `number` is that of a file in a store.
     pub(super) fn of_file(path: &Path, file: File, number: Option<u64>) -> Result<Self, RecordError> {
-        let (is_own, is_running) = (number.is_some() && is_original(&file), is_being_written(&file));
-        let mut lines = LogLines::of_file(path, file, is_own).map_err(RecordError::reading(path))?;
+        let (is_original, is_running) = (is_original(&file), is_being_written(&file));
+        let mut lines = LogLines::of_file(path, file, is_original).map_err(RecordError::reading(path))?;
         if lines.advance()? != NextLine::Read && is_running {
             return Err(RecordError::Running(name(number, path)));
         }
-        Ok(Self { number, is_own, ..Self::at_first(lines)? })
+        Ok(Self { number, is_own: is_original && number.is_some(), ..Self::at_first(lines)? })
     }
 
-    fn at_first(lines: LogLines) -> Result<Self, RecordError> {
-        let first = EventLine::check_version(&lines.line).and_then(|()| EventLine::parse(&lines.line));
-        let first = first.map_err(|error| lines.invalid(&error))?;
+    fn at_first(mut lines: LogLines) -> Result<Self, RecordError> {
+        EventLine::check_version(&lines.line).map_err(|error| lines.invalid(&error))?;
+        let first = lines.parse()?;
         let Some(EventLine { body: LineBody::RunStarted(start), time_us, .. }) = first.clone() else {
             return Err(lines.invalid(&"it is not run_started"));
         };
@@ -154,6 +154,11 @@ impl RunReader {
     /// Whether the log may have parts that this version does not know.
     pub fn is_newer(&self) -> bool {
         self.start.format.minor > FORMAT.minor
+    }
+
+    /// The size in bytes that a copy of the record must have, so that others can read as far as this reader has.
+    pub fn least_size(&self) -> u64 {
+        self.lines.cost.least_size()
     }
 
     /// Why reading has stopped.
@@ -234,9 +239,10 @@ impl RunReader {
                 NextLine::NotYet => break None,
                 NextLine::End => return Ok(None),
             }
-            let line = self.lines.line.trim_ascii_end();
-            if str::from_utf8(line).map_err(|error| self.lines.invalid(&error))?.contains(&self.wanted)
-                && let Some(line) = EventLine::parse(line).map_err(|error| self.lines.invalid(&error))?
+            if str::from_utf8(&self.lines.line)
+                .map_err(|error| self.lines.invalid(&error))?
+                .contains(&self.wanted)
+                && let Some(line) = self.lines.parse()?
             {
                 break Some(line);
             }

@@ -155,7 +155,7 @@ impl Sinks {
         let last = lines.split_inclusive(|byte| *byte == b'\n').next_back().unwrap_or_default().to_vec();
         self.write(&mut lines);
         LogEnd {
-            record: self.end.record.or_else(|| self.record?.finish(&last).err()),
+            record: self.end.record.or_else(|| self.record?.finish(&last, 0).err()),
             events: self.end.events.or_else(|| self.events?.finish().err()),
         }
     }

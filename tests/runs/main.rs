@@ -10,6 +10,7 @@ mod support;
 
 mod commands;
 mod conclusions;
+mod cost;
 mod events;
 mod faults;
 mod kit;

@@ -147,6 +147,8 @@ impl Scores {
 fn table(title: &str, rows: &[(String, Score)]) -> String {
     let width =
         rows.iter().map(|(name, _)| name.chars().count()).chain([title.len()]).max().unwrap_or_default();
+    // One long name in a record must not widen all rows.
+    let width = width.min(100);
     let mut text = format!("| {title:<width$} | passed |  files |         |\n");
     text.push_str(&format!("|{:-<1$}|-------:|-------:|--------:|\n", "", width + 2));
     for (name, score) in rows {
@@ -162,13 +164,15 @@ fn table(title: &str, rows: &[(String, Score)]) -> String {
 /// Counts the verdicts of a run by the labels of their tests.
 pub struct Scorer {
     lookup: Lookup,
+    /// Sorted.
     proposed: Vec<String>,
     scores: Scores,
 }
 
 impl Scorer {
     /// Creates a scorer. The `proposed` features are not part of the standard.
-    pub fn new(lookup: Lookup, proposed: Vec<String>) -> Self {
+    pub fn new(lookup: Lookup, mut proposed: Vec<String>) -> Self {
+        proposed.sort_unstable();
         Self { lookup, proposed, scores: Scores::default() }
     }
 

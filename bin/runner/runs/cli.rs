@@ -167,8 +167,8 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
     reader.play(&mut |_| ())?;
     reader.check_ended()?;
     let store = place.store()?;
-    let zip =
-        record::export(store.file(number)?).map_err(|error| RecordError::Read(store.path(number), error))?;
+    let zip = record::export(store.file(number)?, reader.least_size())
+        .map_err(|error| RecordError::Read(store.path(number), error))?;
     write_file(&args.file, |file| file.write_private(&zip))
 }
 

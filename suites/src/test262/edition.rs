@@ -51,7 +51,7 @@ pub struct Hints<'a> {
 
 impl Edition {
     /// Returns the oldest edition that has everything a test needs. `proposed` are the features that `features.txt`
-    /// lists as proposals.
+    /// lists as proposals, sorted.
     pub fn of(hints: Hints<'_>, proposed: &[String]) -> Self {
         let base = if hints.since_2015 { Self::Year(2015) } else { Self::Es5 };
         let newest = hints.features.iter().map(|name| Self::of_feature(name, proposed)).fold(base, Self::max);
@@ -64,7 +64,7 @@ impl Edition {
 
     fn of_feature(name: &str, proposed: &[String]) -> Self {
         // The checkout takes precedence: a proposal may be in the table below under an old name.
-        if proposed.iter().any(|proposal| proposal == name) {
+        if proposed.binary_search_by_key(&name, String::as_str).is_ok() {
             return Self::Proposal;
         }
         if name.starts_with("Intl") || OLD.contains(&name) {
