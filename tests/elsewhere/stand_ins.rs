@@ -1,7 +1,7 @@
 //! `--ssh` and `--slurm` at sites with habits of their own. Scripts stand in for ssh and for the commands of Slurm.
 
 use std::fs;
-use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -48,6 +48,10 @@ impl Desk {
 
     fn ran(&self, args: &[&str], env: &[(&str, &str)]) -> Ran {
         Ran(self.command(args).envs(env.iter().copied()).output().unwrap())
+    }
+
+    fn set_mode(&self, path: &str, mode: u32) {
+        fs::set_permissions(self.home.path(path), fs::Permissions::from_mode(mode)).unwrap();
     }
 
     /// Returns the only file in a directory.
@@ -209,4 +213,93 @@ fn a_damaged_program_of_the_pilots_is_replaced() {
     fs::File::create(&program).unwrap().set_len(size).unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
     ends(&by_slurm(&desk, &env), 0, &["1 on slurm-1"]);
+}
+
+/// Runs the test with a program that is kept in `place/bin`.
+type Placing = fn(&Desk) -> Ran;
+
+const PLACINGS: [Placing; 2] = [placed_by_ssh, placed_by_slurm];
+/// The uid of another user.
+const OTHER: u32 = 4711;
+
+fn placed_by_ssh(desk: &Desk) -> Ran {
+    desk.install("ssh", &format!("umask 000{SSH}"));
+    let place = desk.home.path("place");
+    desk.ran(&[BY_SSH], &[("FLOTILLA_RUNNER__LAUNCH__SSH__STORE", place.to_str().unwrap())])
+}
+
+fn placed_by_slurm(desk: &Desk) -> Ran {
+    let runner = desk.command(&["--slurm=1", "--slurm-listen=127.0.0.1:0"]);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"umask 000; exec "$@""#, "sh", RUNNER]).args(runner.get_args());
+    shell.envs(runner.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell.env_remove("LD_LIBRARY_PATH").env_remove("GITHUB_ACTIONS");
+    shell.env("FLOTILLA_RUNNER__LAUNCH__SLURM__DIRECTORY", desk.home.path("place"));
+    Ran(shell.env("SBATCH_ACCOUNT", "lab").env("LAST", "echo 81").output().unwrap())
+}
+
+fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
+#[test]
+fn the_directories_of_a_program_are_private_whatever_the_umask() {
+    for run in PLACINGS {
+        let desk = with_slurm();
+        ends(&run(&desk), 0, &["1 passed"]);
+        for dir in ["place", "place/bin"] {
+            // The tests of root run as another user, who must reach the program.
+            let expected = if is_root() { 0o711 } else { 0o700 };
+            assert_eq!(desk.home.path(dir).metadata().unwrap().mode() & 0o777, expected, "{dir}");
+        }
+    }
+}
+
+#[test]
+fn no_program_is_kept_below_a_directory_that_others_can_change() {
+    for run in PLACINGS {
+        let desk = with_slurm();
+        fs::create_dir_all(desk.home.path("shared/mine/bin")).unwrap();
+        symlink("shared/mine", desk.home.path("place")).unwrap();
+        let dirs = ["shared", "shared/mine", "shared/mine/bin"];
+        dirs.iter().for_each(|dir| desk.set_mode(dir, 0o755));
+        for (dir, mode) in dirs.into_iter().zip([0o775, 0o757, 0o777]) {
+            desk.set_mode(dir, mode);
+            let name = dir.rsplit('/').next().unwrap();
+            ends(&run(&desk), 5, &["other users can write to", &format!("/{name} (chmod go-w)")]);
+            desk.set_mode(dir, 0o755);
+        }
+        desk.set_mode("shared", 0o1777);
+        ends(&run(&desk), 0, &["1 passed"]);
+    }
+}
+
+#[test]
+fn a_program_or_a_directory_of_another_user_is_not_used() {
+    if !is_root() {
+        return skipped("root, for files of another user");
+    }
+    for run in PLACINGS {
+        let desk = with_slurm();
+        ends(&run(&desk), 0, &["1 passed"]);
+        // Its owner could change it between the check of its content and its start.
+        lchown(desk.only_file("place/bin"), Some(OTHER), None).unwrap();
+        ends(&run(&desk), 0, &["1 passed"]);
+        assert_eq!(desk.only_file("place/bin").metadata().unwrap().uid(), 0);
+        for dir in ["place/bin", "place"] {
+            lchown(desk.home.path(dir), Some(OTHER), None).unwrap();
+            ends(&run(&desk), 5, &[&format!("{dir} belongs to another user")]);
+            lchown(desk.home.path(dir), Some(0), None).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_host_name_that_a_shell_would_expand_does_not_reach_ssh() {
+    let desk = Desk::new();
+    desk.install("ssh", r#": >"$SITE/called""#);
+    for host in ["a;id", "$(id)", "`id`@board", "a|b", "a'b", "ada@-oProxyCommand"] {
+        ends(&desk.ran(&[&format!("--ssh={host}")], &[]), 2, &["USER", "HOST"]);
+    }
+    assert!(!desk.home.path("called").exists());
 }

@@ -36,7 +36,9 @@ impl WorkerStart {
             Self::Pilot(_) => "launch.slurm.store",
         };
         if STORE_FAULTS.iter().any(|fault| reason.contains(fault)) {
-            return format!("{reason}; set {key} to a directory that has room and where programs can run");
+            return format!(
+                "{reason}; set {key} to a private directory that has room and where programs can run"
+            );
         }
         reason
     }
@@ -109,9 +111,12 @@ impl FromStr for SshHost {
                 (None, _) => (host, None),
             };
         let destination = format!("{user}{host}");
-        let is_odd = |letter: char| letter.is_whitespace() || letter.is_control() || "[],/".contains(letter);
-        if host.is_empty() || user == "@" || destination.starts_with('-') || destination.contains(is_odd) {
+        if host.is_empty() || user == "@" || user.starts_with('-') || host.starts_with('-') {
             return Err("expected [USER@]HOST[:PORT][*JOBS]");
+        }
+        // ssh puts these names into commands for a shell, such as a ProxyCommand.
+        if !destination.chars().all(|letter| letter.is_ascii_alphanumeric() || "._@:%-".contains(letter)) {
+            return Err("USER and HOST may have only letters, digits and ._@:%-");
         }
         let number = |text: Option<&str>, wrong| text.map(str::parse).transpose().map_err(|_| wrong);
         Ok(Self {

@@ -37,16 +37,26 @@ const SSH_ERROR: i32 = 255;
 /// The program is kept in the store, if one is named, because the home may be unusable. It gets its name only once it is
 /// complete, and that name ends in its checksum, so a copy that was damaged later is sent again. BusyBox may lack
 /// `cksum`. Programs that were not used for a month are removed.
+///
+/// Name, size and checksum are easy to forge, so the program must be the user's own, and no other user may be able to
+/// write to its directory or to one above. A sticky one such as `/tmp` may be above. New directories have mode 0700, or
+/// 0711 for root, whose tests run as another user and must reach the program and the store.
 const SCRIPT: &str = r#"sh -c 'echo flotilla-begun >&2; echo; echo flotilla-host $(uname -sm);
  read -r name size jobs store || { echo "ssh gives the command no input (StdinNull, -n)" >&2; exit 1; };
  case $store in "~" | "~/"*) store=$HOME${store#?};; esac;
- d=${store:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla}/bin; new=$d/$name.$$;
- whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq $size ]; };
+ d=${store:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla}/bin; new=;
+ whole() { [ -O "$1" ] && [ -x "$1" ] && [ $(wc -c <"$1") -eq $size ]; };
  named() { echo "$d/$name-$({ cksum || md5sum; } <"$1" 2>/dev/null | tr -cd 0-9a-f)"; };
  run() { touch "$1" 2>/dev/null; exec "$1" --subcommand=worker --jobs=$jobs ${store:+"--store=$store"}; };
  fail() { rm -f "$new" 2>/dev/null; echo "cannot keep runner in $d$1" >&2; exit 1; };
+ private() { set -- "$1" $(ls -ldn "$1");
+  [ -O "$1" ] || [ "$4" = 0 ] || fail ": $1 belongs to another user";
+  case $2 in ?????w* | ????????w*)
+   [ -k "$1" ] && [ ${#1} -lt ${#d} ] || fail ": other users can write to $1 (chmod go-w)";; esac; };
+ real=$(umask 077; [ "$(id -u)" = 0 ] && umask 066; mkdir -p "$d" && cd -P "$d" >/dev/null && pwd -P) || fail;
+ d=$real; up=$d; while private "${up:-/}"; [ -n "$up" ]; do up=${up%/*}; done;
  for f in "$d/$name"-*; do whole "$f" && [ "$f" = "$(named "$f")" ] && run "$f"; done;
- (umask 066; mkdir -p "$d" && touch "$new" && chmod 755 "$new") || fail;
+ new=$d/$name.$$; (umask 077; touch "$new") && chmod 755 "$new" || fail;
  [ -x "$new" ] || fail ": programs cannot run there (noexec)";
  find "$d" -name "runner-*" -mtime +30 -exec rm -f {} + 2>/dev/null;
  echo flotilla-send;

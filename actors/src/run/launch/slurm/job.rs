@@ -10,8 +10,10 @@ use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use super::private::make_private;
 use crate::content::digest_of;
 use crate::execution::marker::RunId;
+use crate::kit::other_owner;
 use crate::net::link::find_line;
 use crate::net::pilot::PilotFile;
 use crate::run::launch::binaries::{Binaries, WorkerBinary};
@@ -76,6 +78,12 @@ impl SlurmJob {
         file: &PilotFile,
     ) -> Result<Self, String> {
         which::which("sbatch").map_err(|_| "cannot start `sbatch`: no such program")?;
+        for name in ["bin", "slurm"] {
+            let dir = options.directory.join(name);
+            make_private(&dir).map_err(|error| {
+                format!("cannot use {}: {error}; or set launch.slurm.directory", dir.display())
+            })?;
+        }
         let mut copies = Vec::new();
         for platform in binaries.platforms() {
             let (binary, dir) = (binaries.of(&platform).await?, options.directory.join("bin"));
@@ -158,7 +166,6 @@ fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
 }
 
 fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Result<()> {
-    fs::create_dir_all(dir.parent().unwrap_or(dir))?;
     DirBuilder::new().mode(0o700).create(dir)?;
     copies.iter().try_for_each(|(platform, copy)| symlink(copy, dir.join(format!("runner-{platform}"))))?;
     fs::write(dir.join("pilot.sh"), PILOT)?;
@@ -168,12 +175,13 @@ fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Re
 /// Copies a program to where the nodes can run it, unless a sound copy is there. It may be rebuilt while pilots wait.
 fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let path = dir.join(&binary.name);
-    let content = File::open(&path).and_then(|mut file| digest_of(&mut file));
-    if content.is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
+    // Another user could change a file of theirs after its digest was checked.
+    let is_ours = path.symlink_metadata().is_ok_and(|found| other_owner(&found).is_none());
+    let content = || File::open(&path).and_then(|mut file| digest_of(&mut file));
+    if is_ours && content().is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
         let _ = File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
         return Ok(path);
     }
-    fs::create_dir_all(dir)?;
     for entry in
         fs::read_dir(dir)?.flatten().filter(|it| it.file_name().as_encoded_bytes().starts_with(b"runner-"))
     {
