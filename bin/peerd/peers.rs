@@ -115,6 +115,11 @@ pub fn trusts_me(peer: &PeerView) -> bool {
     !peer.trusts_me.is_empty() || matches!(peer.link, LinkView::Up { .. }) || is_on_demand(peer)
 }
 
+/// Whether the peer is neither trusted nor revoked, so that anybody may have made it up.
+pub fn is_unknown(peer: &PeerView) -> bool {
+    peer.chain.is_empty() && !peer.barred
+}
+
 /// Whether the peer is usable without a link.
 pub fn is_on_demand(peer: &PeerView) -> bool {
     peer.link == LinkView::Spare && peer.obstacle.is_none()

@@ -15,6 +15,9 @@ pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How many refused connections are shown.
 pub const MAX_REFUSALS: usize = 8;
 
+/// If there are more unknown machines than this, they are only counted: anybody can announce any number of them.
+const MAX_UNKNOWN: usize = 5;
+
 /// The object of `status --json`.
 #[derive(Serialize)]
 struct StatusJson<'a> {
@@ -169,19 +172,30 @@ pub fn text(
     for warning in &overview.warnings {
         line("warning", warning);
     }
-    let peers: &[PeerView] = &peers.iter().filter(|peer| !peer.replaced).cloned().collect::<Vec<_>>();
-    let spare = peers.iter().filter(|peer| peers::is_on_demand(peer)).count();
-    let ready = peers.iter().filter(|peer| peer.obstacle.is_none()).count() - spare;
-    let more = if spare > 0 { format!(", {spare} more on demand") } else { String::new() };
-    let list = if verbose { peers::text(peers, false) } else { peers::table(peers) };
-    text.push_str(&match peers.len() {
-        0 => format!("\n{}", peers::NOBODY),
-        known => format!("\n{ready} of {known} peers ready{more}\n\n{list}"),
-    });
+    let mut listed: Vec<PeerView> = peers.iter().filter(|peer| !peer.replaced).cloned().collect();
+    let unknown = listed.iter().filter(|peer| peers::is_unknown(peer)).count();
+    if listed.is_empty() {
+        text.push_str(&format!("\n{}", peers::NOBODY));
+    } else if unknown > MAX_UNKNOWN {
+        listed.retain(|peer| !peers::is_unknown(peer));
+        text.push_str(&peer_list(&listed, verbose));
+        text.push_str(&format!("{unknown} unknown machines are not listed (see `peerd peers --all`)\n"));
+    } else {
+        text.push_str(&peer_list(&listed, verbose));
+    }
     if verbose {
         text.push_str(&refusals(overview, now));
     }
     text
+}
+
+/// How many of these peers are ready, and a line or a paragraph for each.
+fn peer_list(peers: &[PeerView], verbose: bool) -> String {
+    let spare = peers.iter().filter(|peer| peers::is_on_demand(peer)).count();
+    let ready = peers.iter().filter(|peer| peer.obstacle.is_none()).count() - spare;
+    let more = if spare > 0 { format!(", {spare} more on demand") } else { String::new() };
+    let list = if verbose && !peers.is_empty() { peers::text(peers, false) } else { peers::table(peers) };
+    format!("\n{ready} of {} peers ready{more}\n\n{list}", peers.len())
 }
 
 /// The ports that other machines must reach.

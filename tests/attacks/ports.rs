@@ -8,6 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
+use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
@@ -18,7 +19,7 @@ use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::Statement;
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{DatagramKind, Fingerprint, Presence};
+use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
 use rustix::process::{Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
 use serde_json::Value;
 use tokio::net::{TcpSocket, TcpStream};
@@ -228,12 +229,14 @@ fn the_log_is_rotated_at_64_mib() {
 }
 
 #[test]
-fn announced_keys_neither_bury_a_trusted_peer_nor_exceed_the_capacity() {
+fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
     let (machine, friend) = (Machine::unprivileged(), Machine::new());
     machine.done(&["approve", &friend.pem()]);
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let shared = UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
-    let settings = format!("[discovery]\ncapacity = 30\ninterfaces = [\"lo\"]\nport = {shared}\n");
+    let listener = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let peers = format!("peers = [\"{}\"]", listener.local_addr().unwrap());
+    let settings = format!("[discovery]\ncapacity = 30\ninterfaces = [\"lo\"]\nport = {shared}\n{peers}\n");
     fs::write(machine.path("peerd.toml"), settings).unwrap();
     // There may be warnings about multicast on loopback.
     assert!(
@@ -266,5 +269,21 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_exceed_the_capacity() {
     assert_eq!(text.matches("\n  not trusted\n").count(), 20, "{text}");
     assert!(text.ends_with("and 10 more that are not trusted (see `peerd peers --all`)\n"), "{text}");
     assert_eq!(machine.done(&["peers", "--all"]).matches("\n  not trusted\n").count(), 30);
-    assert!(machine.done(&["status"]).contains("0 of 31 peers ready"));
+    let text = machine.done(&["status"]);
+    assert!(text.contains("0 of 1 peers ready") && !text.contains("approve"), "{text}");
+    assert!(text.ends_with("30 unknown machines are not listed (see `peerd peers --all`)\n"), "{text}");
+
+    // A machine that has rotated its key must hear this one before it can present the handover.
+    machine.done(&["revoke", &friend.name()]);
+    let status: Value = serde_json::from_str(&machine.done(&["status", "--json"])).unwrap();
+    listener.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    let mut buffer = [0; 1024];
+    let announced = loop {
+        let size = listener.recv(&mut buffer).unwrap();
+        let presence = Datagram::open(&buffer[..size]).unwrap().presence;
+        if presence.serial == status["statement"]["serial"] {
+            break presence;
+        }
+    };
+    assert_eq!(announced.interval, 5, "strangers have made announcements rarer");
 }

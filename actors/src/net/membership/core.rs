@@ -10,8 +10,8 @@ use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
 use super::peer::{Contact, Peer, host, with_port};
 use super::table::{Entry, PeerTable};
 
-/// With more peers than this, no peer replies to an announcement that went to all: together the peers announce often
-/// enough, and replies from all of them would be a storm.
+/// With more proven peers than this, no peer replies to an announcement that went to all: together the peers announce
+/// often enough, and replies from all of them would be a storm.
 const MOST_TO_REPLY: usize = 20;
 /// Maximum number of replies that may wait. More requests than this are an attack or a storm.
 const MOST_REPLIES: usize = 64;
@@ -430,7 +430,7 @@ impl Core {
     /// Plans a reply, unless there was one recently.
     fn reply(&mut self, now: Instant, fingerprint: Fingerprint, reply: PlannedReply) {
         let direct = reply.direct;
-        let suppressed = !direct && self.table.count_live() > MOST_TO_REPLY;
+        let suppressed = !direct && self.table.count_proven() > MOST_TO_REPLY;
         if suppressed || self.next_announce.is_none() || self.replies.len() >= MOST_REPLIES {
             return;
         }
@@ -492,7 +492,7 @@ impl Core {
             self.entry_is_due(now, fingerprint, effects);
         }
         if self.next_announce.is_some_and(|due| due <= now) {
-            let peers = self.table.count_live() + 1;
+            let peers = self.table.count_proven() + 1;
             self.interval = interval(peers);
             // This announcement answers peers that announced themselves to all.
             self.replies.retain(|_, reply| reply.direct);
@@ -505,7 +505,7 @@ impl Core {
             && first.key().0 <= now
         {
             let PlannedReply { to, direct, forms } = first.remove();
-            if direct || self.table.count_live() <= MOST_TO_REPLY {
+            if direct || self.table.count_proven() <= MOST_TO_REPLY {
                 effects.push(Effect::Send {
                     to: Destination::One(to),
                     kind: DatagramKind::Reply,

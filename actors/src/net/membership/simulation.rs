@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::datagram::DATAGRAM_SIZE;
-use flotilla_messages::{Datagram, Fingerprint, Label, Presence};
+use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, Presence};
 
 use super::{Core, Destination, Effect, Input, Settings, Way};
 
@@ -33,6 +33,22 @@ fn name(n: usize) -> Fingerprint {
 /// Returns the address of peer `n`; its last two bytes are the number.
 fn address(n: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, (n >> 8) as u8, n as u8], 9993))
+}
+
+fn datagram(n: usize, kind: DatagramKind, sequence: u64, interval: u16) -> Datagram {
+    let presence = Presence {
+        boot: 1,
+        sequence,
+        interval,
+        protocol: (1, 1),
+        work_port: 1,
+        status_port: 2,
+        unicast_port: 9993,
+        jobs: 4,
+        serial: 0,
+        label: Some(Label::default()),
+    };
+    Datagram { issuer: [0; 32], fingerprint: name(n), kind, presence }
 }
 
 impl Group {
@@ -70,19 +86,7 @@ impl Group {
                 Effect::Dial(peer) => self.give(now, n, Input::Linked(peer.fingerprint)),
                 Effect::Send { to, kind, interval, .. } => {
                     self.sequences[n] += 1;
-                    let presence = Presence {
-                        boot: 1,
-                        sequence: self.sequences[n],
-                        interval,
-                        protocol: (1, 1),
-                        work_port: 1,
-                        status_port: 2,
-                        unicast_port: 9993,
-                        jobs: 4,
-                        serial: 0,
-                        label: Some(Label::default()),
-                    };
-                    let datagram = Datagram { issuer: [0; 32], fingerprint: name(n), kind, presence };
+                    let datagram = datagram(n, kind, self.sequences[n], interval);
                     self.sent[n] += ON_THE_WIRE;
                     let (to, way) = match to {
                         Destination::Everyone { .. } => ((0..self.cores.len()).collect(), Way::Group),
@@ -126,6 +130,31 @@ fn a_few_peers_find_each_other_within_two_seconds() {
     group.run(Duration::from_secs(62));
     let (received, sent_later) = group.take_most();
     println!("5 peers: {sent} bytes sent in 2 s, then {received} received and {sent_later} sent a minute");
+}
+
+/// Regression: after 6,000 made-up keys, a machine with a new key heard nothing of its peer for minutes.
+#[test]
+fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
+    let begun = Instant::now();
+    let settings = Settings { own: name(0), static_peers: Vec::new(), capacity: 12_000 };
+    let mut core = Core::new(settings, begun, fastrand::Rng::with_seed(7));
+    let mut at = |seconds, input| {
+        let mut effects = Vec::new();
+        core.handle(begun + Duration::from_secs(seconds), input, &mut effects);
+        effects
+    };
+    let heard = |n| {
+        let datagram = datagram(n, DatagramKind::Announce, 1, 300);
+        Input::Heard { datagram, from: address(n), way: Way::Group }
+    };
+    for n in 2..6002 {
+        at(1, heard(n));
+    }
+    let effects = at(10, Input::Tick);
+    assert!(matches!(effects[..], [Effect::Send { kind: DatagramKind::Announce, interval: 5, .. }]));
+    at(11, heard(1));
+    let effects = at(12, Input::Tick);
+    assert!(matches!(effects[..], [Effect::Send { to: Destination::One(to), .. }] if to == address(1)));
 }
 
 /// Run with `--nocapture` to see the numbers.

@@ -174,6 +174,7 @@ pub(super) struct PeerTable {
     waiting: BTreeSet<(bool, u64, Fingerprint)>,
     dialling: usize,
     live: usize,
+    proven: usize,
 }
 
 impl PeerTable {
@@ -188,6 +189,12 @@ impl PeerTable {
 
     pub(super) fn count_live(&self) -> usize {
         self.live
+    }
+
+    /// Returns the number of present peers that are no strangers. Only they may make this host quieter: anybody can make
+    /// up keys, and a machine that has rotated its key must hear this host before it can present the handover.
+    pub(super) fn count_proven(&self) -> usize {
+        self.proven
     }
 
     pub(super) fn count_dialling(&self) -> usize {
@@ -250,6 +257,7 @@ impl PeerTable {
         }
         self.dialling += usize::from(entry.contact == Contact::Dialling);
         self.live += usize::from(entry.gone.is_none());
+        self.proven += usize::from(entry.gone.is_none() && entry.proven);
     }
 
     fn unindex(&mut self, fingerprint: Fingerprint, entry: &Entry) {
@@ -264,5 +272,6 @@ impl PeerTable {
         }
         self.dialling -= usize::from(entry.contact == Contact::Dialling);
         self.live -= usize::from(entry.gone.is_none());
+        self.proven -= usize::from(entry.gone.is_none() && entry.proven);
     }
 }

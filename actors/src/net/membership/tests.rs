@@ -373,6 +373,7 @@ fn above_twenty_peers_only_direct_announcements_are_answered() {
     host.pass(seconds(1));
     for n in 0..50 {
         host.at(seconds(1), announce(n, 1, 1, 1));
+        host.at(seconds(1), Input::Linked(name(n)));
     }
     let answered = |host: &mut Host, until| {
         let effects = host.pass(seconds(until));
@@ -428,7 +429,7 @@ fn a_flood_of_identities_is_bounded_and_leaves_proven_peers_alone() {
     assert!(crowded.is_sorted());
     // The number of replies is bounded too.
     let effects = host.pass(seconds(4));
-    assert!(replies(effects.iter().map(|(_, effect)| effect)).len() <= 20);
+    assert!(replies(effects.iter().map(|(_, effect)| effect)).len() <= 64);
 }
 
 #[test]
