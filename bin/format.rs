@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
+pub use flotilla_actors::kit::date;
 pub use flotilla_messages::amount::bytes;
 
 /// `0.42 s`, `12.3 s`, `3 min 20 s`.
@@ -33,13 +34,6 @@ pub fn clock(duration: Duration) -> String {
 /// `2026-11-30 18:07:00`, in UTC.
 pub fn time(at: impl Into<DateTime<Utc>>) -> String {
     at.into().format("%Y-%m-%d %H:%M:%S").to_string()
-}
-
-/// `2026-11-30 18:07 UTC`, of seconds since 1970; the number itself where no calendar reaches.
-#[cfg_attr(not(feature = "peerd"), allow(dead_code))]
-pub fn date(seconds: u64) -> String {
-    let time = i64::try_from(seconds).ok().and_then(|seconds| DateTime::<Utc>::from_timestamp(seconds, 0));
-    time.map_or_else(|| seconds.to_string(), |time| time.format("%Y-%m-%d %H:%M UTC").to_string())
 }
 
 /// Ends a text with a full stop, unless it has one or is a question.

@@ -66,8 +66,8 @@ fn trust_spreads_over_a_chain_and_ends_with_a_revocation() {
 
     b.done(&["revoke", &c.name()]);
     hears(&a, &b);
-    assert_eq!(a.peer(&c.name()), serde_json::Value::Null);
-    b.done(&["approve", &c.name()]);
+    assert!(a.peer(&c.name())["reason"].as_str().unwrap().starts_with("revoked by"));
+    b.done(&["approve", "--force", &c.name()]);
     hears(&a, &b);
     assert_eq!(a.peer(&c.name())["i_trust"], true, "a revoked key is approved again by its fingerprint");
 
@@ -76,7 +76,7 @@ fn trust_spreads_over_a_chain_and_ends_with_a_revocation() {
     assert!(revoked.contains(&format!("no longer trusted: {}", c.name())), "{revoked}");
     let seen = a.peer(&b.name());
     assert_eq!((&seen["i_trust"], &seen["barred"]), (&false.into(), &true.into()));
-    assert_eq!(seen["reason"], "revoked here");
+    assert!(seen["reason"].as_str().unwrap().starts_with("revoked here on 2"), "{seen}");
     assert!(!a.path(&format!("trusted/{}.pem", b.name())).exists());
 }
 

@@ -28,8 +28,8 @@ fn three_machines_on_a_network_trust_over_a_chain_until_it_is_withdrawn() {
 
     b.done(&["revoke", &c.machine.name()]);
     let seen = a.until_sees("C is revoked on B", &c, |peer| peer["i_trust"] == false && peer["link"] != "up");
-    assert!(seen["reason"].as_str().unwrap().contains("not trusted"));
-    b.approve(&c);
+    assert!(seen["reason"].as_str().unwrap().starts_with("revoked by"));
+    b.done(&["approve", "--force", &c.machine.pem()]);
     a.until_sees("C is approved again", &c, usable);
 
     c.machine.send(rustix::process::Signal::KILL);

@@ -28,7 +28,7 @@ fn approvals_and_revocations_by_the_daemon_are_saved() {
     assert_eq!(machine.done(&["revoke", &name[..12]]), format!("revoked: {name}\n"));
     assert!(!file.exists());
     assert_eq!(machine.peer(&name)["barred"], true);
-    assert_eq!(machine.done(&["approve", &name[..16]]), format!("approved: {name}\n"));
+    assert_eq!(machine.done(&["approve", "--force", &name[..16]]), format!("approved: {name}\n"));
 
     machine.done(&["stop"]);
     let seen = machine.peer(&name);

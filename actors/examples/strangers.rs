@@ -77,6 +77,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             issued,
             expires: issued + 600,
             approvals: vec![daemon],
+            revocations: Vec::new(),
         };
         let message = StatusMessage::TrustYouNow(statement.sign(key)?.bytes().to_vec().into());
         let owner = Stranger { message, over: over.clone() }.start().recipient();

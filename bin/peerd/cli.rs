@@ -57,7 +57,7 @@ pub enum Command {
     Fingerprint,
     /// Pair this machine with others: run this on each of them at the same time and compare the codes.
     Pair(PairArgs),
-    /// Trust a key and the keys it approves, even if it was revoked before.
+    /// Trust a key and the keys it approves. Asks first if the key was revoked.
     #[command(alias = "trust")]
     Approve(ApproveArgs),
     /// Stop trusting a key, and block it even if others approve it.
@@ -183,6 +183,10 @@ options! {
         /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or a PEM file with a public key.
         [network] #[arg(value_name = "FINGERPRINT|FILE")]
         pub key: PathBuf,
+
+        /// Do not ask, even if this machine or a trusted one has revoked the key.
+        [network] #[arg(long)]
+        pub force: bool,
     }
 }
 

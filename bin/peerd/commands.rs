@@ -56,7 +56,7 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Drain(args) => control::drain(home, args.state == DrainState::On),
         Command::Log(args) => log(home, args.lines, args.follow),
         Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
-        Command::Approve(args) => trusting::approve(home, &args.key),
+        Command::Approve(args) => trusting::approve(home, &args.key, args.force),
         Command::Revoke(args) => trusting::revoke(home, &args.key),
         Command::Rotate => rotate(home),
         Command::Peers(args) => trusting::show_peers(home, &args),

@@ -54,6 +54,9 @@ pub enum CommandError {
     /// A word that is neither a fingerprint nor clearly a file.
     #[error("{0} is not a fingerprint; if you mean a file, write ./{0}")]
     BareName(String),
+    /// A revoked key was to be approved, and nobody has confirmed that. The text says who revoked it.
+    #[error("not approved: the key was {0}; if you are sure that it is not stolen, pass --force")]
+    Revoked(String),
     /// A person has to compare codes.
     #[error(
         "pairing needs a terminal, because people compare a code; in scripts, run `peerd approve` on both machines with \

@@ -41,7 +41,7 @@ impl Offline {
     /// All known keys, as peers.
     pub fn peers(&self) -> Vec<PeerView> {
         let own = self.ledger.identity().fingerprint();
-        let here = Viewpoint { now: Instant::now(), versions: SUPPORTED_VERSIONS, own };
+        let here = Viewpoint { now: Instant::now(), versions: SUPPORTED_VERSIONS, own, others: None };
         let standings = self.ledger.core().standings(self.now);
         let peers = standings.iter().map(|standing| {
             let mut peer = view(standing.key, None, Some(standing), here);

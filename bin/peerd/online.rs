@@ -91,15 +91,9 @@ impl Online {
         self.ask(async |client| change(client, Question::Approve { key }).await)
     }
 
-    /// Trusts a key that the daemon knows or whose machine it has heard, by digits of its fingerprint.
-    pub fn approve_known(&self, digits: &str) -> Result<Changed, OnlineError> {
-        self.ask(async |client| {
-            let key = match resolve(client, digits, FEWEST_DIGITS_TO_APPROVE).await {
-                Err(OnlineError::Name(FingerprintError::Unknown(_))) => return Err(OnlineError::NotHeard),
-                key => key?,
-            };
-            change(client, Question::ApproveKnown { key }).await
-        })
+    /// Trusts a key that the daemon knows or whose machine it has heard.
+    pub fn approve_known(&self, key: Fingerprint) -> Result<Changed, OnlineError> {
+        self.ask(async |client| change(client, Question::ApproveKnown { key }).await)
     }
 
     /// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted
@@ -117,13 +111,6 @@ impl Online {
             change(client, Question::Revoke { key }).await
         })
     }
-
-    /// Returns the machines in sight that call themselves so. Anybody can do that.
-    pub fn called(&self, name: &str) -> Result<Vec<PeerView>, OnlineError> {
-        let mut peers = self.peers()?;
-        peers.retain(|peer| peer.name.as_deref() == Some(name));
-        Ok(peers)
-    }
 }
 
 /// Returns the key of the trusted machine with this host name. Others do not count: a stranger that takes the name of a
@@ -137,9 +124,12 @@ fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>
     }
 }
 
-async fn resolve(client: &mut Client, digits: &str, fewest: usize) -> Result<Fingerprint, OnlineError> {
-    let known = client.peers().await?.into_iter().map(|peer| peer.fingerprint);
-    Ok(Fingerprint::resolve(digits, fewest, known)?)
+/// Returns the key among the daemon's peers that these digits stand for in an approval.
+pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
+    match Fingerprint::resolve(digits, FEWEST_DIGITS_TO_APPROVE, peers.iter().map(|peer| peer.fingerprint)) {
+        Err(FingerprintError::Unknown(_)) => Err(OnlineError::NotHeard),
+        key => Ok(key?),
+    }
 }
 
 async fn change(client: &mut Client, question: Question) -> Result<Changed, OnlineError> {
@@ -178,6 +168,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            revocation: None,
             refusal: None,
             performance: None,
             name: Some(name.to_owned()),

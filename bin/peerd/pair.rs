@@ -306,6 +306,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            revocation: None,
             refusal: None,
             performance: None,
             name: Some(name.to_owned()),

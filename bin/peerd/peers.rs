@@ -28,6 +28,8 @@ pub struct PeerJson<'a> {
     /// one.
     trusts_me_chain: Vec<String>,
     barred: bool,
+    /// Who has revoked it and when, if this machine or a trusted one has.
+    revocation: Option<&'a str>,
     /// Whether it is on the network, as far as is known.
     present: bool,
     /// Milliseconds since its last datagram.
@@ -86,6 +88,7 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             trusts_me: trusts_me(peer),
             trusts_me_chain: names(&peer.trusts_me),
             barred: peer.barred,
+            revocation: peer.revocation.as_deref(),
             present: peer.present,
             heard_ms_ago: peer.heard,
             link: match &peer.link {
@@ -117,7 +120,7 @@ pub fn trusts_me(peer: &PeerView) -> bool {
 
 /// Whether the peer is neither trusted nor revoked, so that anybody may have made it up.
 pub fn is_unknown(peer: &PeerView) -> bool {
-    peer.chain.is_empty() && !peer.barred
+    peer.chain.is_empty() && peer.revocation.is_none()
 }
 
 /// Whether the peer is usable without a link.
@@ -153,10 +156,12 @@ pub fn text(peers: &[PeerView], all: bool) -> String {
 /// Maximum number of machines in a list that are not trusted: anybody can announce any number of them.
 pub const MOST_STRANGERS: usize = 20;
 
-/// Sorts peers: those that can be used come first, then other trusted ones, then strangers.
+/// Sorts peers: those that can be used come first, then other trusted ones, then revoked ones, then strangers.
 fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
     let mut sorted: Vec<&PeerView> = peers.iter().collect();
-    sorted.sort_by_key(|peer| (peer.chain.is_empty(), peer.obstacle.is_some(), !peer.present));
+    sorted.sort_by_key(|peer| {
+        (peer.chain.is_empty(), is_unknown(peer), peer.obstacle.is_some(), !peer.present)
+    });
     sorted
 }
 
@@ -235,7 +240,10 @@ fn paragraph(peer: &PeerView) -> String {
     if let Some(whereabouts) = whereabouts(peer) {
         line(&whereabouts);
     }
-    line(&trust(peer));
+    line(&match &peer.revocation {
+        Some(revocation) => format!("{}; {revocation}", trust(peer)),
+        None => trust(peer),
+    });
     line(&returned_trust(peer, ToString::to_string));
     line(&link(peer));
     line(&match (unusable(peer), constant_refusal(peer)) {
@@ -294,7 +302,6 @@ pub fn returned_trust(peer: &PeerView, name: impl Fn(&Fingerprint) -> String) ->
 
 fn trust(peer: &PeerView) -> String {
     match peer.chain.as_slice() {
-        [] if peer.barred => "not trusted: revoked here".to_owned(),
         [] => "not trusted".to_owned(),
         [_] => match peer.inherits {
             Some(old) => format!("trusted in place of {}, which was approved here", old.short()),

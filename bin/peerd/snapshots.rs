@@ -83,6 +83,7 @@ fn usable() -> PeerView {
         remedy: None,
         replaced: false,
         inherits: None,
+        revocation: None,
         refusal: None,
     }
 }
@@ -122,8 +123,9 @@ pub fn known() -> Vec<PeerView> {
             barred: true,
             heard: Some(61_000),
             link: LinkView::Down { reason: "connection refused".into(), cause: LinkFailure::Other },
+            revocation: Some("revoked here".into()),
             obstacle: Some("revoked here".into()),
-            remedy: Some("run `peerd approve 0505050505050505` to trust it again".into()),
+            remedy: None,
             ..unknown
         },
     ]

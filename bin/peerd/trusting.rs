@@ -1,6 +1,7 @@
 //! `approve`, `revoke`, `peers` and `status`. They ask the daemon if one runs; else, except for `status`, they use the files
 //! on disk.
 
+use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -9,25 +10,34 @@ use flotilla_actors::trust::identity::{Home, public_key_file};
 use flotilla_actors::trust::{Input, Policy};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{FEWEST_DIGITS, FEWEST_DIGITS_TO_APPROVE};
-use flotilla_messages::port::local::Consequence;
+use flotilla_messages::port::local::{Consequence, PeerView};
 
 use crate::peerd::changed::Changed;
 use crate::peerd::cli::{PeersArgs, StatusArgs};
 use crate::peerd::error::CommandError;
 use crate::peerd::offline::Offline;
-use crate::peerd::online::Online;
+use crate::peerd::online::{Online, key_to_approve};
 use crate::peerd::out::print;
 use crate::peerd::{config, peers, status};
 
-/// Trusts a key: that of a file, or a known one by digits of its fingerprint.
-pub fn approve(home: &Home, named: &Path) -> Result<(), CommandError> {
+/// Trusts a key: that of a file, or a known one by digits of its fingerprint. Unless `force` is set, a revoked key needs
+/// a confirmation.
+pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandError> {
     // Never a file: somebody else could have put one of that name into this directory.
     let digits = named.to_str().filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let changed = match (Online::of(home)?, digits) {
-        (Some(daemon), Some(digits)) => daemon.approve_known(digits)?,
+        (Some(daemon), Some(digits)) => {
+            let peers = daemon.peers()?;
+            let name = key_to_approve(digits, &peers)?;
+            confirm_if_revoked(name, &peers, force)?;
+            daemon.approve_known(name)?
+        }
         (Some(daemon), None) => {
-            refuse_name(&daemon, named)?;
-            daemon.approve(key_in(named)?.to_bytes())?
+            let peers = daemon.peers()?;
+            refuse_name(&peers, named)?;
+            let key = key_in(named)?;
+            confirm_if_revoked(Fingerprint::of(&key), &peers, force)?;
+            daemon.approve(key.to_bytes())?
         }
         (None, digits) => {
             let mut offline = Offline::open(home, policy(home)?)?;
@@ -38,10 +48,30 @@ pub fn approve(home: &Home, named: &Path) -> Result<(), CommandError> {
                 }
                 None => key_in(named)?,
             };
+            confirm_if_revoked(Fingerprint::of(&key), &offline.peers(), force)?;
             offline.change(Fingerprint::of(&key), Input::Approve(key))?
         }
     };
     print_change("approved", &changed)
+}
+
+/// Asks whether a key is to be approved although it was revoked. Without a terminal, the answer is no.
+fn confirm_if_revoked(key: Fingerprint, peers: &[PeerView], force: bool) -> Result<(), CommandError> {
+    let Some(peer) = peers.iter().find(|peer| peer.fingerprint == key) else { return Ok(()) };
+    let Some(revocation) = &peer.revocation else { return Ok(()) };
+    let is_approved = peer.chain == [key] && peer.inherits.is_none();
+    // A replaced key is refused whatever the answer is.
+    if force || is_approved || peer.replaced {
+        return Ok(());
+    }
+    if io::stdin().is_terminal() {
+        print(&format!("{} was {revocation}. Approve it all the same? [y/N] ", key.short()))?;
+        let answer = io::stdin().lines().next().and_then(Result::ok).unwrap_or_default();
+        if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+            return Ok(());
+        }
+    }
+    Err(CommandError::Revoked(revocation.clone()))
 }
 
 /// Whether the user means a file. What is on disk has no say: a planted file could have the name of a machine.
@@ -56,10 +86,10 @@ fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
     Ok(public_key_file(named)?)
 }
 
-/// Explains why a host name is not enough to approve a machine.
-fn refuse_name(daemon: &Online, named: &Path) -> Result<(), CommandError> {
+/// Explains why a host name is not enough to approve a machine. The digits of a revoked one are not offered.
+fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
     let Some(name) = named.to_str().filter(|_| !means_file(named)) else { return Ok(()) };
-    match daemon.called(name)?.first() {
+    match peers.iter().find(|peer| peer.name.as_deref() == Some(name) && peer.revocation.is_none()) {
         Some(peer) => {
             Err(CommandError::OnlyNamed { name: name.to_owned(), digits: peer.fingerprint.short() })
         }

@@ -520,6 +520,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            revocation: None,
             refusal: None,
         };
         let mut peers = vec![

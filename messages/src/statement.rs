@@ -1,4 +1,4 @@
-//! Trust statements: the keys that a key approves, signed by it.
+//! Trust statements: the keys that a key approves and those that it has revoked, signed by it.
 //!
 //! A key has one current statement. It lists direct approvals only: every machine computes chains of trust for
 //! itself, and no key vouches for an approval that another key may have withdrawn. The bytes:
@@ -11,6 +11,7 @@
 //! | 8 | expires, in the same form |
 //! | 2 | the number of approvals, big-endian, at most [`MOST_APPROVALS`] |
 //! | 32 each | their fingerprints, each greater than the one before |
+//! | 40 each | at most [`MOST_REVOCATIONS`] revocations: a fingerprint, and a time in the same form |
 //! | 64 | Ed25519 signature over [`DOMAIN`] and all of the above |
 //!
 //! Each statement has exactly one encoding, and signatures are verified over the bytes received, never over a
@@ -30,6 +31,9 @@ pub const DOMAIN: &[u8] = b"flotilla statement v1\0";
 /// The maximum number of approvals in one statement; bounds the size of a statement to about 16 KiB.
 pub const MOST_APPROVALS: usize = 512;
 
+/// The maximum number of revocations in one statement, which has the latest ones.
+pub const MOST_REVOCATIONS: usize = 32;
+
 /// A day, in seconds.
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
@@ -45,11 +49,14 @@ pub const SKEW: u64 = DAY_SECONDS;
 const HEAD_SIZE: usize = 32 + 3 * 8 + 2;
 /// The size of a fingerprint, in bytes.
 const APPROVAL_SIZE: usize = 32;
+/// The size of a revocation, in bytes.
+const REVOCATION_SIZE: usize = 32 + 8;
 /// The size of a signature, in bytes.
 const SIGNATURE_SIZE: usize = 64;
 
 /// The maximum size of a statement, in bytes. Readers of files and sockets need not read further.
-pub const MOST_BYTES: usize = HEAD_SIZE + MOST_APPROVALS * APPROVAL_SIZE + SIGNATURE_SIZE;
+pub const MOST_BYTES: usize =
+    HEAD_SIZE + MOST_APPROVALS * APPROVAL_SIZE + MOST_REVOCATIONS * REVOCATION_SIZE + SIGNATURE_SIZE;
 
 /// The content of a statement: not signed yet, or taken from a [`SignedStatement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +71,17 @@ pub struct Statement {
     pub expires: u64,
     /// The keys that the issuer approves directly: sorted, without duplicates.
     pub approvals: Vec<Fingerprint>,
+    /// The keys that the issuer has revoked, the oldest first.
+    pub revocations: Vec<Revocation>,
+}
+
+/// A key that the issuer of a statement has revoked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Revocation {
+    /// The revoked key.
+    pub key: Fingerprint,
+    /// When it was revoked, in seconds since 1970.
+    pub time: u64,
 }
 
 /// Why bytes are not a statement, or why a statement cannot be made.
@@ -75,6 +93,9 @@ pub enum StatementError {
     /// More than [`MOST_APPROVALS`] approvals.
     #[error("the statement has {0} approvals, more than the limit of {MOST_APPROVALS}")]
     TooMany(usize),
+    /// More than [`MOST_REVOCATIONS`] revocations.
+    #[error("the statement has more than {MOST_REVOCATIONS} revocations")]
+    TooManyRevocations,
     /// Approvals that are not sorted, or duplicates.
     #[error("the statement's approvals are not in order")]
     Order,
@@ -131,7 +152,7 @@ pub struct SignedStatement {
 }
 
 impl Statement {
-    /// A statement issued at `now` (seconds since 1970) that expires after [`LIFETIME`].
+    /// A statement issued at `now` (seconds since 1970) that expires after [`LIFETIME`], without revocations.
     pub fn new(
         issuer: VerifyingKey,
         serial: u64,
@@ -141,7 +162,14 @@ impl Statement {
         let mut approvals: Vec<_> = approvals.into_iter().collect();
         approvals.sort_unstable();
         approvals.dedup();
-        Self { issuer, serial, issued: now, expires: now.saturating_add(LIFETIME), approvals }
+        Self {
+            issuer,
+            serial,
+            issued: now,
+            expires: now.saturating_add(LIFETIME),
+            approvals,
+            revocations: Vec::new(),
+        }
     }
 
     /// Signs the statement.
@@ -165,6 +193,9 @@ impl Statement {
         if self.approvals.len() > MOST_APPROVALS {
             return Err(StatementError::TooMany(self.approvals.len()));
         }
+        if self.revocations.len() > MOST_REVOCATIONS {
+            return Err(StatementError::TooManyRevocations);
+        }
         if !self.approvals.is_sorted_by(|a, b| a < b) {
             return Err(StatementError::Order);
         }
@@ -186,6 +217,10 @@ impl Statement {
         for approval in &self.approvals {
             bytes.extend_from_slice(&approval.0);
         }
+        for Revocation { key, time } in &self.revocations {
+            bytes.extend_from_slice(&key.0);
+            bytes.extend_from_slice(&time.to_be_bytes());
+        }
         bytes
     }
 
@@ -195,8 +230,17 @@ impl Statement {
         let (serial, rest) = rest.split_first_chunk::<8>()?;
         let (issued, rest) = rest.split_first_chunk::<8>()?;
         let (expires, rest) = rest.split_first_chunk::<8>()?;
-        let (_, approvals) = rest.split_first_chunk::<2>()?;
-        let (approvals, []) = approvals.as_chunks::<APPROVAL_SIZE>() else { return None };
+        let (count, rest) = rest.split_first_chunk::<2>()?;
+        let (approvals, mut rest) =
+            rest.split_at_checked(usize::from(u16::from_be_bytes(*count)) * APPROVAL_SIZE)?;
+        let (approvals, _) = approvals.as_chunks::<APPROVAL_SIZE>();
+        let mut revocations = Vec::new();
+        while !rest.is_empty() {
+            let (key, after_key) = rest.split_first_chunk()?;
+            let (time, after_time) = after_key.split_first_chunk()?;
+            revocations.push(Revocation { key: Fingerprint(*key), time: u64::from_be_bytes(*time) });
+            rest = after_time;
+        }
         let issuer = match key_of_bytes(issuer) {
             Ok(issuer) => issuer,
             Err(error) => return Some(Err(error.into())),
@@ -207,6 +251,7 @@ impl Statement {
             issued: u64::from_be_bytes(*issued),
             expires: u64::from_be_bytes(*expires),
             approvals: approvals.iter().copied().map(Fingerprint).collect(),
+            revocations,
         };
         Some(statement.check().map(|()| statement))
     }
@@ -217,8 +262,7 @@ impl SignedStatement {
     /// are outdated.
     ///
     /// # Errors
-    /// [`StatementError`] for anything but the exact bytes that the issuer signed. If the length is wrong, nothing is
-    /// allocated.
+    /// [`StatementError`] for anything but the exact bytes that the issuer signed.
     pub fn open(bytes: &[u8]) -> Result<Self, StatementError> {
         let length = || StatementError::Length(bytes.len());
         let count = bytes.get(HEAD_SIZE - 2..).and_then(|rest| rest.first_chunk::<2>()).ok_or_else(length)?;
@@ -226,7 +270,7 @@ impl SignedStatement {
         if count > MOST_APPROVALS {
             return Err(StatementError::TooMany(count));
         }
-        if bytes.len() != HEAD_SIZE + count * APPROVAL_SIZE + SIGNATURE_SIZE {
+        if bytes.len() > MOST_BYTES {
             return Err(length());
         }
         let (body, signature) = bytes.split_last_chunk::<SIGNATURE_SIZE>().ok_or_else(length)?;
@@ -414,7 +458,13 @@ mod tests {
             (0..count).map(one).collect()
         };
         let with = |approvals| Statement { approvals, ..statement(&[]) };
-        let most = with(fingerprints(MOST_APPROVALS as u32)).sign(&key(1)).unwrap();
+        let revocation = Revocation { key: Fingerprint([9; 32]), time: NOW };
+        let revocations = vec![revocation; MOST_REVOCATIONS + 1];
+        let more = Statement { revocations, ..statement(&[]) };
+        assert_eq!(SignedStatement::open(&forced(&more)), Err(StatementError::TooManyRevocations));
+        let revocations = vec![revocation; MOST_REVOCATIONS];
+        let most =
+            Statement { revocations, ..with(fingerprints(MOST_APPROVALS as u32)) }.sign(&key(1)).unwrap();
         assert_eq!(most.bytes().len(), MOST_BYTES);
         assert!(SignedStatement::open(most.bytes()).is_ok());
         let more = with(fingerprints(MOST_APPROVALS as u32 + 1));
@@ -473,10 +523,12 @@ mod tests {
             now in 0..u64::MAX - LIFETIME,
             life in 1..=LIFETIME,
             approvals in proptest::collection::btree_set(any::<[u8; 32]>(), 0..20),
+            revocations in proptest::collection::vec(any::<([u8; 32], u64)>(), 0..5),
         ) {
             let approvals = approvals.into_iter().map(Fingerprint).collect();
+            let revocations = revocations.into_iter().map(|(key, time)| Revocation { key: Fingerprint(key), time }).collect();
             let issuer = key(9).verifying_key();
-            let statement = Statement { issuer, serial, issued: now, expires: now + life, approvals };
+            let statement = Statement { issuer, serial, issued: now, expires: now + life, approvals, revocations };
             let signed = statement.clone().sign(&key(9)).unwrap();
             let back = SignedStatement::verify(signed.bytes(), now).unwrap();
             prop_assert_eq!(back.content(), &statement);

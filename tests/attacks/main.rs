@@ -24,6 +24,7 @@ mod neighbours;
 mod page;
 mod planted;
 mod ports;
+mod revocations;
 mod sandbox;
 #[path = "../support/mod.rs"]
 mod support;

@@ -209,6 +209,7 @@ async fn fresh_keys_do_not_fill_the_log() {
             issued,
             expires: issued + 600,
             approvals: vec![name],
+            revocations: Vec::new(),
         };
         let owner = Flatterer(statement.sign(&key).unwrap().bytes().to_vec(), ended.clone()).start();
         let tls = Tls::new(&key, Admission::AnyKey(TrustedKeys::from_iter([name]))).unwrap();

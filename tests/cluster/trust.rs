@@ -37,7 +37,7 @@ async fn trust_spreads_over_a_chain_and_a_revocation_closes_the_link() {
     cluster.until_usable(2, 0).await;
     cluster.revoke(1, 2).await;
     let gone = cluster.until("closed", 0, 2, |view| view.chain.is_empty() && !linked(view)).await;
-    assert!(gone.obstacle.unwrap().contains("not trusted"));
+    assert!(gone.obstacle.unwrap().starts_with("revoked by") && gone.remedy.is_none());
     cluster.until("closed there", 2, 0, |view| !linked(view)).await;
     assert!(cluster.view(1, 2).await.unwrap().barred);
     // The key stays barred, whichever chain leads to it, until it is approved again.

@@ -81,7 +81,8 @@ impl Daemon {
 
     /// Returns what `peerd peers` lists, to a process on its machine.
     pub fn peers(&self, room: &Room) -> Vec<PeerView> {
-        let from = Viewpoint { now: room.now, versions: self.hello.versions, own: key(room.here) };
+        let from =
+            Viewpoint { now: room.now, versions: self.hello.versions, own: key(room.here), others: None };
         let of = |standing: &Standing| {
             view(standing.key, self.registry.table().get(&standing.key), Some(standing), from)
         };

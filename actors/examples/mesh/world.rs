@@ -119,7 +119,7 @@ impl World {
     /// Returns the number of peers that a daemon offers to runs.
     pub fn usable(&self, who: usize) -> usize {
         let node = &self.hosts[who].node;
-        let here = Viewpoint { now: self.now, versions: SUPPORTED_VERSIONS, own: node.name };
+        let here = Viewpoint { now: self.now, versions: SUPPORTED_VERSIONS, own: node.name, others: None };
         let standings = node.trust.standings(self.unix());
         let views = standings
             .iter()

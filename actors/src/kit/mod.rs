@@ -32,7 +32,7 @@ mod thread_limit;
 
 pub(crate) use address::{canonical, is_link_local};
 pub use address::{host_name, host_text};
-pub use clock::unix_seconds;
+pub use clock::{date, unix_seconds};
 pub(crate) use clock::{nanoseconds, reactor_now, unix_nanos};
 pub use death_watch::{ActorDied, DeathWatch, Watched};
 pub use disk::DiskSpace;

@@ -8,11 +8,12 @@ use std::ops::Range;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::Handover;
-use flotilla_messages::statement::{LIFETIME, MOST_APPROVALS, SKEW, SignedStatement, Statement};
+use flotilla_messages::statement::{LIFETIME, MOST_APPROVALS, Revocation, SKEW, SignedStatement, Statement};
 
 use super::closure::Closure;
 use super::effect::{Effect, TrustRecord};
-use super::obstacle::Obstacle;
+use super::obstacle::{Obstacle, Revoked};
+use super::policy::Policy;
 use super::refusal::Refusal;
 use super::successors::Successors;
 
@@ -29,29 +30,6 @@ pub const MOST_STRANGERS: usize = 64;
 /// Minimum time in seconds between two statements issued in answer to a foreign use of this machine's key: two machines
 /// with one key must not outbid each other all day.
 const MIN_ANSWER_INTERVAL: u64 = 60 * 60;
-
-/// How far trust reaches from the keys approved here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Policy {
-    /// Whether the approvals of trusted keys count at all.
-    pub transitive: bool,
-    /// Maximum number of keys in a chain: 1 allows only keys approved here. 0 counts as 1.
-    pub depth: u32,
-}
-
-impl Default for Policy {
-    /// Chains of up to four keys.
-    fn default() -> Self {
-        Self { transitive: true, depth: 4 }
-    }
-}
-
-impl Policy {
-    /// Returns the effective maximum depth.
-    pub(super) fn limit(self) -> u32 {
-        if self.transitive { self.depth.max(1) } else { 1 }
-    }
-}
 
 /// The trust state as read from disk when the program starts. Signatures have been verified.
 #[derive(Clone, Debug, Default)]
@@ -131,6 +109,10 @@ pub struct Core {
     pub(super) replaced: BTreeMap<Fingerprint, u32>,
     /// The successors of revoked and of disputed keys; computed together with `trusted`.
     pub(super) suspects: BTreeMap<Fingerprint, Obstacle>,
+    /// The latest revocations of this machine, the oldest first.
+    pub(super) revocations: Vec<Revocation>,
+    /// The keys that this machine or a trusted key has revoked; computed together with `trusted`.
+    pub(super) revoked: BTreeMap<Fingerprint, Revoked>,
     /// This machine's latest statement.
     issued: Option<Statement>,
     /// The highest serial seen on a statement of this machine's key.
@@ -158,6 +140,8 @@ impl Core {
             lineage: state.lineage.clone(),
             replaced: BTreeMap::new(),
             suspects: BTreeMap::new(),
+            revocations: Vec::new(),
+            revoked: BTreeMap::new(),
             issued: None,
             serial: 0,
             live: BTreeSet::new(),
@@ -180,6 +164,7 @@ impl Core {
                 core.statements.insert(issuer, statement);
             }
         }
+        core.revocations = core.published_revocations();
         core
     }
 
@@ -188,7 +173,7 @@ impl Core {
         let accepted = match input {
             Input::Tick => Ok(()),
             Input::Approve(key) => self.approve(key, effects),
-            Input::Revoke(key) => self.revoke(key, effects),
+            Input::Revoke(key) => self.revoke(now, key, effects),
             Input::Policy(policy) => {
                 self.policy = policy;
                 self.settled = None;
@@ -225,7 +210,13 @@ impl Core {
     /// that were trusted before are not reported as newly trusted.
     pub fn compute_trusted(&mut self, now: u64) {
         self.trusted = self.closure(now, self.policy.limit());
+        self.find_withdrawn(now);
+    }
+
+    /// Computes which keys were replaced or revoked, given the trusted ones.
+    fn find_withdrawn(&mut self, now: u64) {
         self.replaced = self.replaced_in_reach(now);
+        self.revoked = self.find_revoked();
         self.suspects = self.find_suspects();
     }
 
@@ -304,13 +295,14 @@ impl Core {
         }
         // The bar is removed last: if the machine stops in between, the key is still barred.
         if self.barred.remove(&name) {
+            self.revocations.retain(|revocation| revocation.key != name);
             self.settled = None;
             effects.push(Effect::Store(TrustRecord::NoBar(name)));
         }
         Ok(())
     }
 
-    fn revoke(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) -> Result<(), Refusal> {
+    fn revoke(&mut self, now: u64, key: Fingerprint, effects: &mut Vec<Effect>) -> Result<(), Refusal> {
         if key == self.own_fingerprint {
             return Err(Refusal::OwnKey(key));
         }
@@ -323,6 +315,7 @@ impl Core {
             effects.push(Effect::Store(TrustRecord::NoApproval(key)));
         }
         self.strangers.remove(&key);
+        self.note_revocation(key, now);
         Ok(())
     }
 
@@ -395,7 +388,7 @@ impl Core {
             }
         }
         self.strangers.insert(issuer, statement);
-        if !known && !self.suspects.contains_key(&issuer) {
+        if !known && !self.suspects.contains_key(&issuer) && !self.revoked.contains_key(&issuer) {
             effects.push(Effect::TrustedBy(issuer));
         }
         Ok(())
@@ -481,8 +474,7 @@ impl Core {
                 self.keep(statement, effects);
             }
         }
-        self.replaced = self.replaced_in_reach(now);
-        self.suspects = self.find_suspects();
+        self.find_withdrawn(now);
         let lost: Vec<_> = before.keys().copied().filter(|key| !self.trusted.contains(key)).collect();
         let whole = if lost.is_empty() { Default::default() } else { self.whole(now) };
         for key in &lost {
@@ -531,7 +523,8 @@ impl Core {
         let old = now >= issued.issued.saturating_add(RENEWAL);
         // The clock was ahead when the statement was issued: others may refuse it until that time comes.
         let early = issued.issued > now.saturating_add(SKEW);
-        old || early || !self.own_approvals().eq(issued.approvals.iter().copied())
+        let same_approvals = self.own_approvals().eq(issued.approvals.iter().copied());
+        old || early || !same_approvals || self.revocations != issued.revocations
     }
 
     fn publish(&mut self, now: u64, effects: &mut Vec<Effect>) {
@@ -541,7 +534,8 @@ impl Core {
             effects.push(Effect::Refused(Refusal::NoSerialLeft));
             return;
         };
-        let statement = Statement::new(self.own, serial, now, self.own_approvals());
+        let mut statement = Statement::new(self.own, serial, now, self.own_approvals());
+        statement.revocations.clone_from(&self.revocations);
         self.serial = serial;
         self.issued = Some(statement.clone());
         effects.push(Effect::Publish(statement));

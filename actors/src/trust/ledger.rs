@@ -4,8 +4,9 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
 
-use super::core::{Core, Input, Policy};
+use super::core::{Core, Input};
 use super::effect::{Effect, TrustRecord};
+use super::policy::Policy;
 use crate::trust::identity::{Contents, Home, HomeError, Identity};
 
 /// A machine's trust, with every change written to disk. The holder must keep others from changing the directory in the

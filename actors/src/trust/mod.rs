@@ -10,10 +10,12 @@
 //! | [`identity`] | this machine's key, and its state on disk |
 //! | `trusted_keys` | [`TrustedKeys`]: the set of keys that links check |
 //! | `core` | the decisions: a state machine without clock, file, socket or actor |
+//! | `policy` | how far trust reaches |
 //! | `effect` | what the core decides |
 //! | `order` | [`TrustOrder`]: what links must do for it |
 //! | `successors` | which keys were replaced, and why a thief gains nothing by replacing one |
 //! | `rotation` | which handovers the core keeps |
+//! | `revocations` | who has revoked which keys |
 //! | `news` | which statements change nothing, and which ones are missing |
 //! | `room` | how large all kept statements together may be |
 //! | `closure` | reachability, with chains |
@@ -36,7 +38,9 @@ mod ledger;
 mod news;
 mod obstacle;
 mod order;
+mod policy;
 mod refusal;
+mod revocations;
 mod room;
 mod rotation;
 #[cfg(test)]
@@ -48,12 +52,13 @@ mod store;
 mod successors;
 mod trusted_keys;
 
-pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, Policy, RENEWAL, State};
+pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, RENEWAL, State};
 pub use effect::{Effect, TrustRecord};
 pub use ledger::{Handled, Ledger};
 pub use news::Hearsay;
-pub use obstacle::Obstacle;
+pub use obstacle::{Obstacle, Revoked};
 pub use order::TrustOrder;
+pub use policy::Policy;
 pub use refusal::Refusal;
 pub use standing::Standing;
 pub use store::{

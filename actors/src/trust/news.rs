@@ -34,11 +34,15 @@ impl Core {
         unconfirmed.filter_map(|peer| Some((self.trusted.depth(&peer.key)?, peer.key))).collect()
     }
 
-    /// Whether it is certain that keeping this valid statement leaves all chains as they are: it is a renewal, or the
+    /// Whether it is certain that keeping this valid statement leaves all chains and revocations as they are: it is a renewal, or the
     /// first one of its issuer and approves only keys that are at least as near.
     pub(super) fn changes_no_chain(&self, now: u64, statement: &SignedStatement) -> bool {
         let (issuer, approvals) = (statement.issuer(), &statement.content().approvals);
         let Some(depth) = self.trusted.depth(&issuer) else { return false };
+        let revoked_before = self.held(&issuer).map_or(&[][..], |held| &held.content().revocations);
+        if revoked_before != statement.content().revocations {
+            return false;
+        }
         let is_as_near = |key| self.trusted.depth(key).is_some_and(|other| other <= depth);
         let is_own = |key: &Fingerprint| *key == self.own_fingerprint && !self.successors.is_replaced(key);
         match self.approved_by(now, &issuer) {

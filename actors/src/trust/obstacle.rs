@@ -4,18 +4,29 @@ use std::fmt;
 
 use flotilla_messages::Fingerprint;
 
+/// Who has revoked a key, and when.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Revoked {
+    /// This machine's key, or a trusted one.
+    pub by: Fingerprint,
+    /// Seconds since 1970, by the clock of that machine.
+    pub time: u64,
+}
+
 /// The reason why a key is not trusted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// The key was revoked here.
     Barred,
+    /// The key was revoked by this trusted key.
+    RevokedBy(Fingerprint),
     /// The key has handed over to this one.
     Replaced(Fingerprint),
     /// The key has handed over to both of these.
     ReplacedTwice([Fingerprint; 2]),
     /// The key is one of two successors of this key.
     Disputed(Fingerprint),
-    /// The key is a successor of this key, which was revoked here.
+    /// The key is a successor of this key, which was revoked here or by a trusted key.
     SucceedsBarred(Fingerprint),
     /// The key is reached only by a chain, and chains are off.
     ChainsOff,
@@ -43,6 +54,7 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Barred => f.write_str("revoked"),
+            Self::RevokedBy(issuer) => write!(f, "revoked by {}", issuer.short()),
             Self::Replaced(new) => write!(f, "replaced by {}", new.short()),
             Self::ReplacedTwice([one, other]) => {
                 write!(f, "replaced by both {} and {}, so it was copied", one.short(), other.short())

@@ -89,7 +89,8 @@ impl Core {
         let disputed = self.replaced.keys().filter(|old| self.successors.of(old).len() > 1);
         let mut open: Vec<_> = disputed.map(|old| (*old, Obstacle::Disputed(*old))).collect();
         // These are taken first, so a revocation outweighs a dispute.
-        open.extend(self.barred.iter().map(|old| (*old, Obstacle::SucceedsBarred(*old))));
+        let revoked = self.barred.iter().chain(self.revoked.keys());
+        open.extend(revoked.map(|old| (*old, Obstacle::SucceedsBarred(*old))));
         let mut suspects = BTreeMap::new();
         while let Some((old, why)) = open.pop() {
             for new in self.successors.of(&old).iter().map(Handover::successor) {

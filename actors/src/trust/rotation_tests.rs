@@ -5,9 +5,10 @@ use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::LIFETIME;
 use proptest::prelude::*;
 
-use super::core::{Core, Input, Policy};
+use super::core::{Core, Input};
 use super::effect::{Effect, TrustRecord};
 use super::obstacle::Obstacle;
+use super::policy::Policy;
 use super::refusal::Refusal;
 use super::simulation::{Host, NOW, name, refusals, says, secret};
 use super::successors::MOST_REPLACED;

@@ -8,9 +8,10 @@ use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{LIFETIME, SKEW, SignedStatement, Statement, StatementError};
 use proptest::prelude::*;
 
-use super::core::{Core, Input, MOST_STRANGERS, Policy, RENEWAL, State};
+use super::core::{Core, Input, MOST_STRANGERS, RENEWAL, State};
 use super::effect::{Effect, TrustRecord};
 use super::obstacle::Obstacle;
+use super::policy::Policy;
 use super::refusal::Refusal;
 
 pub(super) const NOW: u64 = 1_700_000_000;

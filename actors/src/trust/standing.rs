@@ -7,7 +7,7 @@ use flotilla_messages::Fingerprint;
 
 use super::closure::Closure;
 use super::core::{Core, MOST_TRUSTED};
-use super::obstacle::Obstacle;
+use super::obstacle::{Obstacle, Revoked};
 
 /// The state of trust between this machine and one peer, as far as statements show it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub struct Standing {
     pub trusts_me: Option<Vec<Fingerprint>>,
     /// Whether the peer was revoked here.
     pub barred: bool,
+    /// Who has revoked the peer, if that is known. It may be trusted all the same, unless it is barred.
+    pub revoked: Option<Revoked>,
     /// The key approved here that the peer has replaced, if it is trusted only for that.
     pub inherits: Option<Fingerprint>,
 }
@@ -43,7 +45,7 @@ impl Core {
         keys.extend(self.barred.iter().chain(self.statements.keys()).chain(self.strangers.keys()));
         let whole = self.whole(now);
         keys.extend(whole.reached.keys());
-        keys.extend(self.replaced.keys().chain(self.suspects.keys()));
+        keys.extend(self.replaced.keys().chain(self.suspects.keys()).chain(self.revoked.keys()));
         keys.remove(&self.own_fingerprint);
         let backwards = self.backwards(now);
         keys.into_iter()
@@ -52,6 +54,7 @@ impl Core {
                 trust: self.trusted.chain(&key).ok_or_else(|| self.obstacle(&whole, &key)),
                 trusts_me: self.trusts_me(&backwards, &key),
                 barred: self.barred.contains(&key),
+                revoked: self.revoked.get(&key).copied(),
                 inherits: self.inherits(&key),
             })
             .collect()
@@ -71,6 +74,9 @@ impl Core {
         }
         if self.barred.contains(key) {
             return Obstacle::Barred;
+        }
+        if let Some(revoked) = self.revoked.get(key) {
+            return Obstacle::RevokedBy(revoked.by);
         }
         if let Some(obstacle) = self.suspects.get(key) {
             return obstacle.clone();

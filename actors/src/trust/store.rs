@@ -439,7 +439,7 @@ pub fn follows(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
             Some(Consequence { key: *key, lost: None, suspect: false })
         }
         Effect::Distrust { key, reason } if key != but => {
-            let suspect = matches!(reason, Obstacle::SucceedsBarred(_));
+            let suspect = matches!(reason, Obstacle::SucceedsBarred(_) | Obstacle::RevokedBy(_));
             Some(Consequence { key: *key, lost: Some(reason.to_string()), suspect })
         }
         _ => None,

@@ -277,7 +277,7 @@ pub struct Consequence {
     pub key: Fingerprint,
     /// `None`: the key is now trusted. Otherwise the reason why it no longer is.
     pub lost: Option<String>,
-    /// Whether it is a successor of a revoked key, and so may be a thief's.
+    /// Whether it was revoked elsewhere or is a successor of a revoked key, and so may be a thief's.
     #[serde(default)]
     pub suspect: bool,
 }
@@ -422,6 +422,8 @@ pub struct PeerView {
     pub trusts_me: Vec<Fingerprint>,
     /// Whether it was revoked on this machine.
     pub barred: bool,
+    /// Who has revoked it and when, as far as is known, such as "revoked here on DATE". Reads well after its name.
+    pub revocation: Option<String>,
     /// Milliseconds since its last datagram.
     pub heard: Option<u64>,
     /// Whether it is on the network, as far as discovery or a link shows.

@@ -375,7 +375,12 @@ impl Handler<GetPeers> for PeerRegistry {
 
 impl PeerRegistry {
     fn snapshot(&self, standings: Standings, census: Option<Census>) -> PeerSnapshot {
-        let here = Viewpoint { now: reactor_now(), versions: self.core.versions(), own: self.own };
+        let here = Viewpoint {
+            now: reactor_now(),
+            versions: self.core.versions(),
+            own: self.own,
+            others: Some(self.core.table()),
+        };
         let heard_keys = census.iter().flat_map(|census| &census.peers).map(|peer| peer.fingerprint);
         let certain = heard_keys.chain(standings.keys.iter().map(|standing| standing.key)).collect();
         let keys =

@@ -8,6 +8,7 @@ use std::time::Instant;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkView, RunRefusal};
 use flotilla_messages::port::status::Load;
+use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Hello;
 
 use crate::kit::canonical;
@@ -50,6 +51,13 @@ impl PeerRecord {
         } else if let Some(last) = &mut self.refusal {
             last.in_a_row = 0;
         }
+    }
+
+    /// Returns what the peer calls itself.
+    pub fn name(&self) -> Option<String> {
+        let announced = self.peer.as_ref().and_then(|peer| peer.presence.label?.name.shown());
+        let greeted = self.hello.as_ref().map(|(_, hello)| untrusted_text(&hello.name, NAME));
+        announced.or(greeted).filter(|name| !name.is_empty())
     }
 
     /// Whether the peer is present, as far as a link or discovery shows.

@@ -7,20 +7,23 @@ use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
 
-use super::table::PeerRecord;
+use super::table::{PeerRecord, RegistryTable};
+use crate::kit::date;
 use crate::net::link::KEY_REPLACED;
 use crate::net::membership::Why;
-use crate::trust::{Obstacle, Standing};
+use crate::trust::{Obstacle, Revoked, Standing};
 
 /// The facts about this machine that a view depends on.
 #[derive(Clone, Copy, Debug)]
-pub struct Viewpoint {
+pub struct Viewpoint<'a> {
     /// The current time.
     pub now: Instant,
     /// The protocol versions that this machine speaks.
     pub versions: Versions,
     /// This machine's own key.
     pub own: Fingerprint,
+    /// The other machines, for their names; `None` if no daemon runs.
+    pub others: Option<&'a RegistryTable>,
 }
 
 /// Why a peer is not usable, and what the user can do about it.
@@ -34,7 +37,7 @@ pub fn view(
     key: Fingerprint,
     seen: Option<&PeerRecord>,
     standing: Option<&Standing>,
-    from: Viewpoint,
+    from: Viewpoint<'_>,
 ) -> PeerView {
     let nothing = PeerRecord::default();
     let seen = seen.unwrap_or(&nothing);
@@ -42,8 +45,6 @@ pub fn view(
     let hello = seen.hello.as_ref().map(|(_, hello)| hello);
     let chain = standing.and_then(|standing| standing.trust.as_deref().ok()).unwrap_or_default();
     let heard = peer.map(|peer| from.now.saturating_duration_since(peer.last_heard));
-    let label = peer.and_then(|peer| peer.presence.label);
-    let named = || hello.map(|hello| untrusted_text(&hello.name, NAME)).filter(|name| !name.is_empty());
     let unusable = unusable(key, seen, standing, from);
     PeerView {
         fingerprint: key,
@@ -57,6 +58,7 @@ pub fn view(
         chain: chain.to_vec(),
         trusts_me: trusts_me(seen, standing).unwrap_or_default().to_vec(),
         barred: standing.is_some_and(|standing| standing.barred),
+        revocation: standing.and_then(|standing| revocation(standing, from)),
         heard: heard.map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)),
         present: seen.is_present(),
         link: seen.link.clone().unwrap_or(LinkView::None),
@@ -67,8 +69,23 @@ pub fn view(
         inherits: standing.and_then(|standing| standing.inherits),
         refusal: seen.refusal.clone(),
         performance: seen.performance,
-        name: label.and_then(|label| label.name.shown()).or_else(named),
+        name: seen.name(),
     }
+}
+
+/// Returns who has revoked a peer and when, as far as is known.
+fn revocation(standing: &Standing, from: Viewpoint<'_>) -> Option<String> {
+    let Some(Revoked { by, time }) = standing.revoked else {
+        return standing.barred.then(|| "revoked here".to_owned());
+    };
+    if by == from.own {
+        return Some(format!("revoked here on {}", date(time)));
+    }
+    // The digits are always shown, because a machine can take the name of another one.
+    Some(match from.others.and_then(|others| others.get(&by)?.name()) {
+        Some(name) => format!("revoked by {name} ({}) on {}", by.short(), date(time)),
+        None => format!("revoked by {} on {}", by.short(), date(time)),
+    })
 }
 
 /// Returns the chain by which the peer trusts this machine, as far as is known.
@@ -82,11 +99,15 @@ fn unusable(
     key: Fingerprint,
     seen: &PeerRecord,
     standing: Option<&Standing>,
-    from: Viewpoint,
+    from: Viewpoint<'_>,
 ) -> Option<Unusable> {
     let because = |reason: &str| Some(Unusable { reason: reason.to_owned(), remedy: None });
     match standing.map(|standing| &standing.trust) {
         Some(Ok(_)) => {}
+        Some(Err(Obstacle::Barred | Obstacle::RevokedBy(_))) => {
+            let known = standing.and_then(|standing| revocation(standing, from));
+            return because(known.as_deref().unwrap_or("revoked"));
+        }
         // Its machine may have a new key by now, and approving this one would not help.
         None | Some(Err(Obstacle::NotApproved)) if matches!(seen.gone, Some(Why::Goodbye | Why::Silent)) => {
             return because("not trusted, and no longer on the network");
@@ -136,12 +157,12 @@ fn unusable(
                     "says that this machine's key was replaced".to_owned(),
                     Some("run `peerd rotate` here".to_owned()),
                 ),
+                // This machine may have been revoked, so an approval is not advised.
+                LinkFailure::Distrust if trusted_before(seen, standing, from.own) => {
+                    ("no longer trusts this machine".to_owned(), None)
+                }
                 LinkFailure::Distrust => (
-                    if trusted_before(seen, standing, from.own) {
-                        "no longer trusts this machine".to_owned()
-                    } else {
-                        "does not trust this machine yet".to_owned()
-                    },
+                    "does not trust this machine yet".to_owned(),
                     Some(format!("run `peerd approve {}` there", from.own.short())),
                 ),
                 LinkFailure::Blocked => (reason.clone(), Some(FIREWALL.to_owned())),
@@ -173,10 +194,6 @@ fn untrusted(key: Fingerprint, obstacle: &Obstacle, trusts_me: bool) -> Unusable
             reason: "not trusted yet".to_owned(),
             remedy: Some(format!("run `peerd pair` on both machines, or `peerd approve {}`", key.short())),
         },
-        Obstacle::Barred => Unusable {
-            reason: "revoked here".to_owned(),
-            remedy: Some(format!("{command} to trust it again")),
-        },
         Obstacle::Replaced(_) | Obstacle::ReplacedTwice(_) => {
             Unusable { reason: obstacle.to_string(), remedy: None }
         }
@@ -204,12 +221,19 @@ mod tests {
     const KEY: Fingerprint = Fingerprint([1; 32]);
     const OWN: Fingerprint = Fingerprint([2; 32]);
 
-    fn here() -> Viewpoint {
-        Viewpoint { now: Instant::now(), versions: Versions { oldest: 1, newest: 1 }, own: OWN }
+    fn here() -> Viewpoint<'static> {
+        Viewpoint { now: Instant::now(), versions: Versions { oldest: 1, newest: 1 }, own: OWN, others: None }
     }
 
     fn trusted() -> Standing {
-        Standing { key: KEY, trust: Ok(vec![KEY]), trusts_me: None, barred: false, inherits: None }
+        Standing {
+            key: KEY,
+            trust: Ok(vec![KEY]),
+            trusts_me: None,
+            barred: false,
+            revoked: None,
+            inherits: None,
+        }
     }
 
     fn heard() -> Peer {

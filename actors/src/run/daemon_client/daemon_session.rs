@@ -188,8 +188,8 @@ impl KnownPeers {
     pub fn changes(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
         let before = std::mem::replace(self, Self::new(peers));
         let lost = before.trusted.keys().filter(|key| !self.trusted.contains_key(key)).map(|key| {
-            let is_barred = peers.iter().any(|peer| peer.fingerprint == *key && peer.barred);
-            PeerChange::Distrusted { key: *key, reason: before.reason(key, is_barred) }
+            let now = peers.iter().find(|peer| peer.fingerprint == *key);
+            PeerChange::Distrusted { key: *key, reason: before.reason(key, now) }
         });
         // A peer keeps its first name in a run.
         let is_new = |(key, target): &(&Fingerprint, &Target)| {
@@ -201,10 +201,13 @@ impl KnownPeers {
 }
 
 impl KnownPeers {
-    /// Returns why a key of this list is no longer trusted. `is_barred` is true if it was revoked itself.
-    fn reason(&self, key: &Fingerprint, is_barred: bool) -> String {
+    /// Returns why a key of this list is no longer trusted. `now` is how the daemon lists it now.
+    fn reason(&self, key: &Fingerprint, now: Option<&PeerView>) -> String {
+        if let Some(revocation) = now.and_then(|peer| peer.revocation.as_ref()) {
+            return format!("its key is no longer trusted here: it was {revocation}");
+        }
         let through = self.trusted.get(key).map(|(_, through)| through.as_slice()).unwrap_or_default();
-        if is_barred || through.is_empty() {
+        if through.is_empty() {
             return "its key is no longer trusted here".to_owned();
         }
         let name =
@@ -294,6 +297,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            revocation: None,
             refusal: None,
         }
     }
@@ -329,6 +333,16 @@ mod tests {
             "its key is no longer trusted here, as it was trusted only through beta (to keep it, run `peerd approve \
              0202020202020202`)"
         );
+    }
+
+    #[test]
+    fn a_peer_that_another_has_revoked_comes_without_that_command() {
+        let mut gamma = view(2, true, false);
+        gamma.chain.insert(0, Fingerprint([1; 32]));
+        let revoked = PeerView { revocation: Some("revoked by beta".into()), ..view(2, false, false) };
+        let reason = "its key is no longer trusted here: it was revoked by beta".into();
+        let lost = PeerChange::Distrusted { key: gamma.fingerprint, reason };
+        assert_eq!(KnownPeers::new(&[gamma]).changes(&[revoked]), [lost]);
     }
 
     #[test]

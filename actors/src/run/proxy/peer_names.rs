@@ -76,6 +76,7 @@ mod tests {
             remedy: None,
             replaced: false,
             inherits: None,
+            revocation: None,
             refusal: None,
         }
     }

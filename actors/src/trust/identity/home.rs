@@ -171,7 +171,7 @@ impl Home {
         files::remove(&self.trusted_file(&handover.old()))?;
         files::replace(&key_file, new.to_pem().as_bytes(), PRIVATE)?;
         self.write_public_key(&new)?;
-        files::remove(&self.statement_file(&handover.old()))?;
+        // The old key's statement stays, because the new key takes over its revocations.
         Ok(handover)
     }
 
