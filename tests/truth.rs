@@ -366,7 +366,7 @@ fn a_run_that_cannot_start_replaces_neither_a_list_nor_the_target_of_a_link() {
     let outside = tempfile::NamedTempFile::new().unwrap();
     let [list, link] = ["known.txt", "link.xml"].map(|name| tree.path(name).to_str().unwrap().to_owned());
     tree.file("known.txt", "s/a FAIL\n");
-    says(&tree.run(&["--write-expectations", &list, "--junitout", &list]), 5, &["two reports to one file"]);
+    says(&tree.run(&["--write-expectations", &list, "--junitout", &list]), 2, &["two reports to one file"]);
     says(&tree.run(&["--conformance", &list]), 2, &["--conformance works only"]);
     assert_eq!(fs::read_to_string(&list).unwrap(), "s/a FAIL\n");
 

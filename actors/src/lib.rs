@@ -22,6 +22,8 @@
 //! A wing imports only wings above it in this table: all may import `kit`, `net` imports `trust`, and `run` and
 //! `daemon` import all others but never each other. `tests/architecture/main.rs` checks this.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 pub mod content;
 pub mod daemon;
 pub mod execution;

@@ -1,5 +1,7 @@
 //! A configuration file.
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::io;
 use std::path::Path;
 

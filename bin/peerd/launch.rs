@@ -4,6 +4,8 @@
 //! standard error is copied to that of the command. Then it closes both. If its output ends without that line, it has
 //! failed, and its standard error has the reason.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};

@@ -1,5 +1,7 @@
 //! `peerd log`: prints the end of the log file, and lines that are added to it.
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;

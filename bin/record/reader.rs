@@ -1,5 +1,7 @@
 //! From lines to events.
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::Path;

@@ -1,5 +1,10 @@
 //! The records of a tree: a directory with one file for each run. There is no index that runs would have to share.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a record is created anew, in a directory that is checked not to be planted"
+)]
+
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -129,7 +134,9 @@ impl RecordStore {
     /// It cannot be read, or is another user's.
     pub fn file(&self, number: u64) -> Result<File, RecordError> {
         let path = self.path(number);
-        check_not_planted(&path).and_then(|()| File::open(&path)).map_err(RecordError::reading(&path))
+        check_not_planted(&path)
+            .and_then(|()| flotilla_roots::open(&path))
+            .map_err(RecordError::reading(&path))
     }
 
     /// Returns the end of a run that has finished, without reading its log.
@@ -146,7 +153,7 @@ impl RecordStore {
     pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
-            self.dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+            self.dir.parent().map_or(Ok(()), flotilla_roots::create_dirs)?;
             DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
             loop {
                 let exhausted =

@@ -1,7 +1,6 @@
 //! The commit that a tree has checked out. Every run records it, so it is read from git's files: to start git would take
 //! longer than a short run.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
@@ -33,7 +32,7 @@ pub fn checked_out(root: &Path) -> Option<String> {
 /// Returns the lines of a regular file; none of a link or a pipe.
 fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
     let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
-    let file = is_regular.then(|| File::open(path).ok()).flatten();
+    let file = is_regular.then(|| flotilla_roots::open(path).ok()).flatten();
     file.into_iter().flat_map(|file| BufReader::new(file.take(MOST_BYTES)).lines().map_while(Result::ok))
 }
 

@@ -172,7 +172,7 @@ impl Network {
                 let cache =
                     cache_directory().unwrap_or_else(|| request.root.join(".flotilla")).join("inputs");
                 // If this fails, so does saving the cache, which says why.
-                let _ = cache.parent().map(std::fs::create_dir_all);
+                let _ = cache.parent().map(flotilla_roots::create_dirs);
                 let identity = Arc::new(Identity::anonymous());
                 (
                     Found { targets: Vec::new(), trusted: Vec::new(), others_join: false, identity, cache },

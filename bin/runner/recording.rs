@@ -1,5 +1,7 @@
 //! Sets up the event log of a run: its record, and the file of `--events`.
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,5 +1,7 @@
 //! `--test-list`: further TESTS from a file (V8 15.6 `base_runner.py`, `_parse_test_args`).
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,10 @@
 //! The state that the functions of a realm share, and how a function is defined.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the built-in shell runs as a test, and reads what the test may read"
+)]
+
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io::{self, Write as _};

@@ -43,6 +43,8 @@
 //! | [`ticket`] | a client's signed permission for one peer to fetch blobs from another |
 //! | [`port`] | the messages of the Local, Work and Status ports |
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 pub mod amount;
 mod arg;
 pub mod case;

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | [`ReadRoot`] | a directory below which regular files are read, up to a limit |
 //! | [`WriteRoot`] | a directory below which files are created and replaced, never through a link |
-//! | [`read`], [`replace`] | the same for one file that the user has named, or that is the program's own |
+//! | [`open`], [`read`], [`replace`], [`create_dirs`] | the same for one path that the user has named, or that is the program's own |
 //!
 //! In other crates, clippy's `disallowed-methods` refuses the plain calls of `std::fs`. docs/security.md has the rule for
 //! what lies outside a tree.
@@ -14,5 +14,5 @@
 mod read_root;
 mod write_root;
 
-pub use read_root::{OutsideError, ReadRoot, read};
-pub use write_root::{Draft, WriteRoot, replace};
+pub use read_root::{OutsideError, ReadRoot, open, read};
+pub use write_root::{Draft, WriteRoot, create_dirs, replace};

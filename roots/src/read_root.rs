@@ -230,6 +230,14 @@ fn open_anywhere(path: &Path) -> io::Result<File> {
     File::options().read(true).custom_flags(flags.bits().cast_signed()).open(path)
 }
 
+/// Opens a regular file that the user has named, or whose content is only looked at.
+///
+/// # Errors
+/// As [`ReadRoot::open`].
+pub fn open(path: &Path) -> io::Result<File> {
+    ReadRoot::default().open(path)
+}
+
 /// Returns the bytes of a regular file that the user has named, or that is the program's own.
 ///
 /// # Errors

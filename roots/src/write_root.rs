@@ -1,8 +1,9 @@
 //! A directory below which files are written.
 
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use cap_fs_ext::{DirExt, FollowSymlinks, OpenOptionsFollowExt};
@@ -124,7 +125,7 @@ impl Draft<'_> {
     ///
     /// # Errors
     /// An error of the system; of the kind `AlreadyExists` if something is there.
-    pub fn create(self) -> io::Result<()> {
+    pub fn create(&self) -> io::Result<()> {
         self.dir.hard_link(&self.own, self.dir, &self.path)
     }
 }
@@ -134,6 +135,15 @@ impl Drop for Draft<'_> {
         // After a rename, there is nothing to remove.
         let _ = self.dir.remove_file(&self.own);
     }
+}
+
+/// Creates a directory of the program's own, and those above it. Whatever the umask, no other user may write there:
+/// workers are started from the cache.
+///
+/// # Errors
+/// An error of the system.
+pub fn create_dirs(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o755).create(path)
 }
 
 /// Writes a file that is the program's own, as [`WriteRoot::replace`] does.

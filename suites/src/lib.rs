@@ -18,6 +18,8 @@
 //!
 //! A wing imports only wings above it in this table; `tests/architecture` checks it.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 pub mod custom;
 pub mod expectations;
 mod files;

@@ -115,7 +115,7 @@ fn a_link_in_the_middle_of_a_path_sends_nothing_unless_the_user_names_its_target
     symlink(user.path(""), tree.path("link")).unwrap();
     let secrets = user.path(".ssh").display().to_string();
     for mode in [&[][..], &["--untrusted-tree"]] {
-        says(&user.run_on_worker(&tree, mode), 5, &[&format!("--inputs {secrets}")]);
+        says(&user.run_on_worker(&tree, mode), 2, &[&format!("--inputs {secrets}")]);
         assert!(!user.has_sent_canary());
     }
     let allowed = user.run_on_worker(&tree, &["--untrusted-tree", "--inputs", &secrets]);
@@ -128,7 +128,7 @@ fn nothing_of_the_home_of_peerd_is_sent_even_if_the_user_names_it() {
     let user = User::new();
     user.file("peerd/data/other", CANARY, 0o600);
     let home = user.path("").display().to_string();
-    for (input, code) in [("link/peerd/data/other", 5), ("link/peerd", 0)] {
+    for (input, code) in [("link/peerd/data/other", 2), ("link/peerd", 0)] {
         let tree = scripts(&format!("inputs = ['{input}']"), "");
         symlink(&home, tree.path("link")).unwrap();
         says(&user.run_on_worker(&tree, &["--inputs", &home]), code, &[]);
@@ -143,7 +143,7 @@ fn a_private_file_is_no_program() {
     for named in [&user.path(".ssh/key").display().to_string(), &script, "{root}/link"] {
         let tree = scripts(&format!("[[expect]]\ntests = 'other'\nsetup = ['{named}']"), "");
         symlink(&script, tree.path("link")).unwrap();
-        says(&user.run_on_worker(&tree, &[]), 5, &["--inputs"]);
+        says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
         assert!(!user.has_sent_canary());
         if sandboxed(&tree).is_some() {
             says(&user.run(&tree, &["--sandbox"]), 5, &["--inputs"]);

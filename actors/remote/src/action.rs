@@ -2,6 +2,11 @@
 //!
 //! The input root of an action has the tree, the wrapper, and where needed the built-in shell and made files.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "it reads this program, which may exceed the limit for files of tests"
+)]
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -125,7 +125,7 @@ fn hexadecimal(hasher: &mut dyn DynDigest) -> String {
 }
 
 fn save(path: &Path, text: &str) -> io::Result<()> {
-    fs::create_dir_all(path.parent().unwrap_or(path))?;
+    flotilla_roots::create_dirs(path.parent().unwrap_or(path))?;
     sealed::write(path, &MAGIC, text.as_bytes()).map(drop)
 }
 
@@ -141,7 +141,8 @@ pub struct CheckedFile {
 impl CheckedFile {
     pub fn open(own: OwnDigest, source: &Source) -> Result<Self, SendError> {
         let path = source.path.clone();
-        let file = File::open(&path).map_err(|source| SendError::Io { path: path.clone(), source })?;
+        let file =
+            flotilla_roots::open(&path).map_err(|source| SendError::Io { path: path.clone(), source })?;
         Ok(Self { file, path, left: source.size, hasher: Hasher::new(), own })
     }
 
@@ -166,6 +167,8 @@ impl CheckedFile {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

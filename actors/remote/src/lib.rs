@@ -24,6 +24,8 @@
 //!
 //! Threads: one for each job, with a runtime of its own.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod action;
 mod attempt;
 mod blobs;

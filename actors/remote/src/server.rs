@@ -1,5 +1,7 @@
 //! The connection to a server, and what the server offers.
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::path::Path;
 use std::time::Duration;
 

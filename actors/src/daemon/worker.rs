@@ -1,5 +1,10 @@
 //! A worker: the Work port without a daemon. It has no identity and no port, and works for the process that started it.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "only this program names and writes these files, in a private directory"
+)]
+
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io;
 use std::os::fd::AsFd;

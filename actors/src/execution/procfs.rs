@@ -1,5 +1,7 @@
 //! The parts of /proc that are needed to find processes.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;

@@ -1,5 +1,7 @@
 //! SQLite files: created if missing, left alone if they belong to another program, renamed if damaged.
 
+#![allow(clippy::disallowed_methods, reason = "the directory is checked not to be planted")]
+
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
@@ -136,7 +138,7 @@ pub(super) fn open(path: &Path, schema: &Schema, create: bool) -> Result<Option<
         return Ok(None);
     }
     if let (true, Some(directory)) = (create, path.parent()) {
-        fs::create_dir_all(directory)
+        flotilla_roots::create_dirs(directory)
             .map_err(|source| DatabaseError::Io { path: directory.to_owned(), source })?;
     }
     let failed = |source| DatabaseError::of(path, source);

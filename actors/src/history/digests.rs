@@ -1,7 +1,7 @@
 //! Digests of files, by which the history tells whether a test or the engine has changed between two runs.
 
 use std::collections::HashMap;
-use std::fs::{self, File};
+use std::fs::{self};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -114,7 +114,7 @@ fn as_of(began: i64, path: &Path) -> Option<Digest> {
     const ABSENT: Digest = Digest([0; Digest::SIZE]);
     let (digest, dated) = match fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => {
-            (File::open(path).and_then(digest_of).unwrap_or(ABSENT), metadata)
+            (flotilla_roots::open(path).and_then(digest_of).unwrap_or(ABSENT), metadata)
         }
         Ok(_) => return Some(ABSENT),
         Err(_) => (ABSENT, path.ancestors().skip(1).find_map(|above| fs::metadata(above).ok())?),
@@ -127,12 +127,13 @@ fn of_file(path: &Path) -> io::Result<Digest> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    digest_of(File::open(path)?)
+    digest_of(flotilla_roots::open(path)?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs::File;
 
     #[test]
     fn a_tests_content_changes_only_with_its_files() {

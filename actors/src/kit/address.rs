@@ -1,5 +1,7 @@
 //! Addresses of peers.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::net::SocketAddr;
 
 /// Returns the name of this host; empty if it is not known.

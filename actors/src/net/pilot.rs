@@ -4,6 +4,11 @@
 //! the token, the fingerprint of the runner's key, and addresses. Each end of the TLS connection accepts only the other's
 //! key.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the file is created anew, and its owner and mode are checked when it is read"
+)]
+
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

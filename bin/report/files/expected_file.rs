@@ -58,6 +58,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (root, outside) = (dir.path().join("tree"), dir.path().join("outside"));
         let path = |name: &str| root.join(name);
+        fs::create_dir(&root).unwrap();
         write(&root, &path("new/a.out"), b"1").unwrap();
         fs::set_permissions(path("new/a.out"), Permissions::from_mode(0o640)).unwrap();
         symlink("new/a.out", path("link")).unwrap();

@@ -1,5 +1,10 @@
 //! Reports that are written to files.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reports may go to pipes and devices; `refuse_links` checks their paths"
+)]
+
 pub mod completion;
 mod delivery;
 pub mod expectations;

@@ -24,7 +24,7 @@ const RUNS: usize = 10;
 /// A file of the tree cannot be read, or a file below `dir` cannot be written.
 pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> io::Result<PathBuf> {
     let assembled = recipe.assemble(root, |path| root.read(path)).map_err(io::Error::other)?;
-    fs::create_dir_all(dir)?;
+    flotilla_roots::create_dirs(dir)?;
     // The tree chooses the names here, also those of the links.
     let kept = WriteRoot::open(dir)?;
     let path = kept_path(Path::new(""), case);

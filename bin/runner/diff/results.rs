@@ -1,5 +1,7 @@
 //! Reads files of results.
 
+#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;

@@ -2,7 +2,6 @@
 //!
 //! What was read is valid while its source has the same stamp. Only files whose [times are reliable](file_times) have one.
 
-use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::Path;
@@ -48,12 +47,14 @@ pub fn save(file: &Path, text: String) -> io::Result<()> {
     if getrlimit(Resource::Fsize).current.is_some_and(|limit| bytes.len() as u64 > limit) {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
-    fs::create_dir_all(file.parent().unwrap_or(file))?;
+    flotilla_roots::create_dirs(file.parent().unwrap_or(file))?;
     flotilla_roots::replace(file, &bytes)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -89,7 +89,12 @@ pub fn is_node(root: &Path) -> bool {
 /// # Errors
 /// A problem with the build's configuration or the tree's tables.
 pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
-    if is_node(&options.root) { node::ground(options) } else { TreeFacts::read(options) }
+    let facts = if is_node(&options.root) { node::ground(options)? } else { TreeFacts::read(options)? };
+    // The history is written there, and a directory may be a build although no file of it was read.
+    if let Some(dir) = facts.build.dir.as_ref().filter(|dir| dir.exists()) {
+        options.root.check(dir).map_err(|source| OpenError::Read { path: dir.clone(), source })?;
+    }
+    Ok(facts)
 }
 
 /// Returns the question to the runner of a Node.js checkout; `None` in other trees.

@@ -1,7 +1,6 @@
 //! Reads one ELF file. Engines with symbols are large, so only the parts that are needed are read.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
 
@@ -87,7 +86,7 @@ pub enum ElfError {
 /// [`ElfError`] if the file cannot be read or is damaged.
 pub(super) fn read(path: &Path) -> Result<Option<Object>, ElfError> {
     let io = |source| ElfError::Io { path: path.to_owned(), source };
-    let mut file = BufReader::new(File::open(path).map_err(io)?);
+    let mut file = BufReader::new(flotilla_roots::open(path).map_err(io)?);
     let mut start = [0; 5];
     match file.read_exact(&mut start) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),

@@ -1,5 +1,7 @@
 //! Finds libraries as the dynamic loader does (ld.so(8)), without its cache and without variants by processor.
 
+#![allow(clippy::disallowed_methods, reason = "it reads the configuration of the system's loader")]
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,7 @@
 //! Whether a file still has the content that a run began with.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

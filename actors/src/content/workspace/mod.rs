@@ -40,6 +40,11 @@
 //! | `confined` | access to directories and files by descriptors, never through a link |
 //! | `error` | [`WorkspaceError`] |
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these are locks and blobs; what a client names goes through `confined`"
+)]
+
 mod confined;
 mod differences;
 mod error;

@@ -31,7 +31,7 @@ impl MemoryBoard {
                 let _ = fs::remove_file(entry.path());
                 return None;
             }
-            Some(u64::from_le_bytes(fs::read(entry.path()).ok()?.try_into().ok()?))
+            Some(u64::from_le_bytes(flotilla_roots::read(&entry.path()).ok()?.try_into().ok()?))
         };
         let entries = self.0.parent().into_iter().flat_map(fs::read_dir).flatten().flatten();
         entries.filter(|entry| entry.path() != self.0).filter_map(read).collect()

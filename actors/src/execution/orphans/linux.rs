@@ -1,5 +1,7 @@
 //! Finds orphans through /proc and ends them.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, File};

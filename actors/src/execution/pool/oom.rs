@@ -1,5 +1,7 @@
 //! Tells a test that was killed for lack of memory from one that crashed.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use flotilla_messages::{Exit, Judgement, Outcome, Output};

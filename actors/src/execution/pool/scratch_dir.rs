@@ -1,5 +1,7 @@
 //! The directories of files that are put together for tests: one for each thread of the pool, reused from test to test.
 
+#![allow(clippy::disallowed_methods, reason = "files are created anew, which follows no link")]
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt, symlink};

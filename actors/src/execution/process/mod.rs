@@ -27,6 +27,8 @@
 //! | `linux` | by a pidfd |
 //! | `portable` | by a thread that waits |
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, or are created anew")]
+
 mod capture;
 mod clock;
 mod end_watch;

@@ -1,6 +1,8 @@
 //! The terminal's modes that a run changes. They are restored by the runner when it ends or is paused, and by the
 //! reaper if the runner was killed.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Write};

@@ -1,5 +1,10 @@
 //! Unix sockets that only their owner and root can use, at paths of any length.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "only this program names and writes these files, in a private directory"
+)]
+
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;

@@ -1,7 +1,6 @@
 //! The files of the engines of a run.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -50,7 +49,7 @@ impl WatchedEngines {
         self.files(None).for_each(|file| file.read_original(&mut cache));
         if let Some(directory) = path.parent().filter(|_| !cache.is_empty()) {
             // If this fails, so does saving.
-            let _ = fs::create_dir_all(directory);
+            let _ = flotilla_roots::create_dirs(directory);
         }
         if let Err(error) = cache.save() {
             log::info!("the next run will read the engine again: {error}");

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -85,7 +84,7 @@ impl Binaries {
 }
 
 fn read(path: &Path) -> io::Result<WorkerBinary> {
-    let mut file = File::open(path)?;
+    let mut file = flotilla_roots::open(path)?;
     let digest = digest_of(&mut file)?;
     Ok(WorkerBinary { path: path.into(), size: file.stream_position()?, name: name(digest) })
 }

@@ -10,7 +10,6 @@
 //! ```
 
 use std::ffi::OsString;
-use std::fs::File;
 use std::io::{self, Read};
 use std::time::Duration;
 
@@ -106,7 +105,8 @@ impl SshSession {
         let Some(binary) = self.lacks.take() else { return Ok(self.stream) };
         tell(format!("gets this version of runner ({})", bytes(binary.size)));
         let unreadable = |error: io::Error| format!("cannot read {}: {error}", binary.path.display());
-        let (mut file, mut buffer) = (File::open(&binary.path).map_err(unreadable)?, vec![0; 64 << 10]);
+        let (mut file, mut buffer) =
+            (flotilla_roots::open(&binary.path).map_err(unreadable)?, vec![0; 64 << 10]);
         let mut hasher = Hasher::new();
         let mut left = binary.size;
         while left > 0 {

@@ -3,15 +3,13 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use flotilla_roots::{Draft, WriteRoot};
 use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
 use super::error::HomeError;
-
-/// The suffix of incomplete files; their names begin with a dot.
-const TEMPORARY: &str = ".tmp";
 
 /// Creates the directory and its parents unless they exist. New ones get `mode`, restricted further by the umask.
 pub fn directory(path: &Path, mode: u32) -> Result<(), HomeError> {
@@ -37,22 +35,17 @@ pub fn belongs_to_us(meta: &fs::Metadata) -> bool {
 
 /// Writes a file, replacing the existing one if any.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), HomeError> {
-    let temporary = Temporary::write(path, bytes, mode)?;
-    fs::rename(&temporary.0, path).map_err(HomeError::io("write", path))?;
+    write(path, bytes, mode, |draft| draft.replace()).map_err(HomeError::io("write", path))?;
     sync_parent(path)
 }
 
 /// Creates a file unless it exists. Returns false if it exists already.
 pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<bool, HomeError> {
-    let temporary = Temporary::write(path, bytes, mode)?;
-    // A hard link, because a rename would replace a file that was created in the meantime.
-    match fs::hard_link(&temporary.0, path) {
-        Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(false),
-        Err(error) => return Err(HomeError::io("write", path)(error)),
+    match write(path, bytes, mode, |draft| draft.create()) {
+        Ok(()) => sync_parent(path).map(|()| true),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+        Err(error) => Err(HomeError::io("write", path)(error)),
     }
-    drop(temporary);
-    sync_parent(path).map(|()| true)
 }
 
 /// Removes a file. A file that does not exist is not an error.
@@ -67,7 +60,7 @@ pub fn remove(path: &Path) -> Result<(), HomeError> {
 /// Removes incomplete files that were left behind. No other process may be writing to the directory.
 pub fn remove_temporary(directory: &Path) -> Result<(), HomeError> {
     for name in names(directory)? {
-        if name.starts_with('.') && name.ends_with(TEMPORARY) {
+        if name.starts_with('.') && name.ends_with(Draft::SUFFIX) {
             remove(&directory.join(name))?;
         }
     }
@@ -126,27 +119,13 @@ pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, Hom
     read(&file, path, limit)
 }
 
-/// A temporary file, removed when dropped unless it was renamed.
-struct Temporary(PathBuf);
-
-impl Temporary {
-    fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<Self, HomeError> {
-        let number = getrandom::u64().map_err(HomeError::Random)?;
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let temporary = path.with_file_name(format!(".{name}.{number:016x}{TEMPORARY}"));
-        let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary);
-        let mut file = opened.map_err(HomeError::io("write", &temporary))?;
-        let guard = Self(temporary);
-        file.write_all(bytes).and_then(|()| file.sync_all()).map_err(HomeError::io("write", &guard.0))?;
-        Ok(guard)
-    }
-}
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        // After a rename there is nothing to remove. A file that cannot be removed is removed by the next setup.
-        let _ = fs::remove_file(&self.0);
-    }
+/// Writes a draft through to the disk, and calls `finish` to put it in its place.
+fn write(path: &Path, bytes: &[u8], mode: u32, finish: fn(Draft<'_>) -> io::Result<()>) -> io::Result<()> {
+    let dir = WriteRoot::open(path.parent().unwrap_or(path))?;
+    let mut draft = dir.draft(path.file_name().unwrap_or_default().as_ref(), mode)?;
+    draft.file.write_all(bytes)?;
+    draft.file.sync_all()?;
+    finish(draft)
 }
 
 /// Makes a created, renamed or removed file name in the parent directory durable.
@@ -185,8 +164,11 @@ mod tests {
     #[test]
     fn a_secret_is_never_open_to_others_not_even_for_a_moment() {
         let dir = tempfile::tempdir().unwrap();
-        let temporary = Temporary::write(&dir.path().join("key"), b"secret", 0o600).unwrap();
-        assert_eq!(fs::metadata(&temporary.0).unwrap().permissions().mode() & 0o777, 0o600);
+        let check = |draft: Draft<'_>| {
+            assert_eq!(draft.file.metadata()?.permissions().mode() & 0o777, 0o600);
+            Ok(())
+        };
+        write(&dir.path().join("key"), b"secret", 0o600, check).unwrap();
     }
 
     #[test]

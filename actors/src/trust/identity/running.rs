@@ -312,7 +312,7 @@ mod tests {
     #[test]
     fn setup_leaves_a_running_daemons_temporary_files_alone() {
         let (_dir, home) = home();
-        let temporary = home.path().join("trusted/.x.0000000000000000.tmp");
+        let temporary = home.path().join("trusted/.x.0000000000000000.draft");
         fs::write(&temporary, "").unwrap();
         let claim = home.claim().unwrap();
         home.setup().unwrap();

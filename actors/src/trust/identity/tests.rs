@@ -89,7 +89,7 @@ fn setup_never_overwrites_a_key_it_cannot_use() {
 fn setup_clears_what_an_earlier_one_left_unfinished() {
     let (_dir, home) = home();
     home.setup().unwrap();
-    let left = home.path().join("data/.identity.key.0123456789abcdef.tmp");
+    let left = home.path().join("data/.identity.key.0123456789abcdef.draft");
     fs::write(&left, "half").unwrap();
     home.setup().unwrap();
     assert!(!left.exists());

@@ -1,5 +1,7 @@
 //! V8's names for this host, and a check of its SIMD support.
 
+#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+
 /// Returns V8's name for this host's architecture.
 pub fn host_arch() -> &'static str {
     match std::env::consts::ARCH {

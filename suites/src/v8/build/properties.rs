@@ -68,15 +68,6 @@ impl Build {
     /// A broken configuration, `--arch` or `--mode` at odds with it, an `--outdir` without a configuration, or several
     /// builds and no option that chooses one.
     pub fn read(options: &Options, dialect: &Dialect, lenient: bool) -> Result<Self, OpenError> {
-        let build = Self::find(options, dialect, lenient)?;
-        // The history is written there, and a directory may be a build by its name alone.
-        if let Some(dir) = build.dir.as_ref().filter(|dir| dir.exists()) {
-            options.root.check(dir).map_err(|source| OpenError::Read { path: dir.clone(), source })?;
-        }
-        Ok(build)
-    }
-
-    fn find(options: &Options, dialect: &Dialect, lenient: bool) -> Result<Self, OpenError> {
         let keys = build_keys(&options.root, dialect);
         match dialect.layout {
             Layout::Bare => return Self::of_host(options, dialect, &keys),

@@ -1,12 +1,13 @@
 //! The job of a run's pilots: its directory, its submission, and its cancellation.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use flotilla_roots::WriteRoot;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -168,7 +169,7 @@ fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
 fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(dir)?;
     copies.iter().try_for_each(|(platform, copy)| symlink(copy, dir.join(format!("runner-{platform}"))))?;
-    fs::write(dir.join("pilot.sh"), PILOT)?;
+    flotilla_roots::replace(&dir.join("pilot.sh"), PILOT.as_bytes())?;
     file.write(&dir.join("token"))
 }
 
@@ -177,9 +178,9 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let path = dir.join(&binary.name);
     // Another user could change a file of theirs after its digest was checked.
     let is_ours = path.symlink_metadata().is_ok_and(|found| other_owner(&found).is_none());
-    let content = || File::open(&path).and_then(|mut file| digest_of(&mut file));
+    let content = || flotilla_roots::open(&path).and_then(|mut file| digest_of(&mut file));
     if is_ours && content().is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
-        let _ = File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
+        let _ = flotilla_roots::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
         return Ok(path);
     }
     for entry in
@@ -193,10 +194,10 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
             let _ = fs::remove_file(entry.path());
         }
     }
-    let partial = path.with_extension(RunId::random().to_string());
-    let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    let copied = fs::copy(&binary.path, &partial)
-        .and_then(|_| fs::set_permissions(&partial, executable))
-        .and_then(|()| fs::rename(&partial, &path));
-    copied.map(|()| path).inspect_err(|_| drop(fs::remove_file(&partial)))
+    let programs = WriteRoot::open(dir)?;
+    let mut draft = programs.draft(binary.name.as_ref(), 0o700)?;
+    io::copy(&mut flotilla_roots::open(&binary.path)?, &mut draft.file)?;
+    draft.file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    draft.replace()?;
+    Ok(path)
 }

@@ -180,7 +180,7 @@ impl PilotsState {
 
 /// Adds the last words of a pilot to the end of its job.
 fn explained(end: &str, number: u32, dir: &Path) -> String {
-    match std::fs::read(dir.join(format!("{number}.log"))).map(|log| last_lines(&log)) {
+    match flotilla_roots::read(&dir.join(format!("{number}.log"))).map(|log| last_lines(&log)) {
         Ok(Some(words)) => format!("its job {end}: {words}"),
         Err(_) if end == "has failed" => {
             let dir = dir.ancestors().nth(2).unwrap_or(dir).display();
