@@ -65,7 +65,7 @@ pub use extras::repeats::Repeats;
 pub use extras::slowest::{CUTOFF, Times};
 pub use files::completion::Completion;
 pub use files::expectations::{Expectations, OldList};
-pub use files::file::{ReportError, ReportFile, refuse_links};
+pub use files::file::{ReportError, ReportFile, is_protected, refuse_links};
 pub use files::flakiness::Flakiness;
 pub use files::json::{Json, JsonCounts};
 pub use files::junit::Junit;

@@ -196,7 +196,8 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
         variables: std::env::vars_os().collect(),
         options: std::mem::take(&mut cli.settings),
     };
-    let RunnerConfig { mut settings, warnings, from_tree } = config::load(sources)?;
+    let RunnerConfig { mut settings, warnings, from_tree, asks_for_sandbox } = config::load(sources)?;
+    cli.asks_for_sandbox = asks_for_sandbox;
     if !from_tree.is_empty() {
         tell(format!("the tree's runner.toml sets {}", from_tree.join(", ")));
     }
@@ -509,7 +510,7 @@ const NOTHING_FAILED: &str = "No tests to rerun: none failed when they last ran.
 
 /// The tests that failed, were flaky or did not run the last time; an error if no earlier run of this configuration is
 /// known, or the history must not be used.
-fn last_run(descriptions: &[Description], root: &Path, settings: &Settings) -> Result<LastRun, AppError> {
+fn last_run(descriptions: &[Description], root: &TreeRoot, settings: &Settings) -> Result<LastRun, AppError> {
     if settings.no_history {
         return Err(AppError::NoHistory);
     }

@@ -86,8 +86,8 @@ options! {
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub no_config: bool,
 
-        /// Refuse settings in the tree's runner.toml that choose programs or peers, and links that leave the tree.
-        /// Without --sandbox: do not let Python evaluate V8's tables, and if no test runs, run no command to list
+        /// Refuse settings in the tree's runner.toml that choose programs or peers, and read nothing through links
+        /// that leave the tree. Tests still run as you: --sandbox confines them. Without that, do not let Python evaluate V8's tables, and if no test runs, run no command to list
         /// tests.
         [harmless] #[arg(long, help_heading = "Tree and engine")]
         pub untrusted_tree: bool,
@@ -149,6 +149,10 @@ options! {
         /// Whether this is the command line of `runner peers`.
         [none] #[arg(skip)]
         pub shows_peers: bool,
+
+        /// Whether the user has asked for the sandbox, and not only the tree. Known once the settings are read.
+        [none] #[arg(skip)]
+        pub asks_for_sandbox: bool,
 
         /// Whether this is the command line of `runner verify`.
         [none] #[arg(skip)]

@@ -59,6 +59,8 @@ pub struct RunnerConfig {
     pub warnings: Vec<String>,
     /// The settings of the tree's file that choose programs, peers or what they see, as `key = value`.
     pub from_tree: Vec<String>,
+    /// Whether the sandbox is on without the tree's file too.
+    pub asks_for_sandbox: bool,
 }
 
 /// The settings as the section `runner`.
@@ -96,7 +98,10 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let from_tree = from_tree(&files, &layers);
     credentials::keep_with_their_server(&mut layers, SECTION);
     let Sections { runner: settings } = lay(SECTIONS, layers)?;
-    Ok(RunnerConfig { settings, warnings, from_tree })
+    let mut of_user = files.iter().filter(|file| !file.of_tree).rev();
+    let asks_for_sandbox =
+        sandbox.or_else(|| of_user.find_map(|file| file.settings.get("sandbox")?.as_bool()));
+    Ok(RunnerConfig { settings, warnings, from_tree, asks_for_sandbox: asks_for_sandbox == Some(true) })
 }
 
 /// Returns the options of the command line, with the environment if that is valid.

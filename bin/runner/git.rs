@@ -44,7 +44,7 @@ pub struct Git<'a> {
 }
 
 impl<'a> Git<'a> {
-    /// With `--sandbox`, git reads the tree's files in the sandbox.
+    /// With `--sandbox` or `--untrusted-tree`, git reads the tree's files in the sandbox.
     pub fn new(root: &'a TreeRoot, settings: &'a Settings) -> Self {
         Self { root, settings }
     }
@@ -64,7 +64,7 @@ impl<'a> Git<'a> {
         }
         let mut session = GitSession { sandbox: None };
         let top = session.path(self.root, "--show-toplevel")?;
-        if self.settings.sandbox {
+        if self.root.is_confined() {
             let mut sandbox = SandboxedCommands::new(self.root, self.settings);
             // The tree may be a part of a repository, or a worktree.
             let above = Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));

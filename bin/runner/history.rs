@@ -13,6 +13,7 @@ use flotilla_actors::run::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::LONGEST_TEXT;
 use flotilla_messages::{Cases, RunEnd, history_key};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{Description, Products, Repeats};
 
 use crate::record::RecordStore;
@@ -38,7 +39,7 @@ pub struct History {
 
 impl History {
     /// Starts to read the history. `None` if there is no place for one, or no thread can be started.
-    pub fn open(products: &Products, root: &Path, settings: &Settings) -> Option<Self> {
+    pub fn open(products: &Products, root: &ReadRoot, settings: &Settings) -> Option<Self> {
         let descriptions = products.descriptions();
         let configuration = configuration(&descriptions, settings);
         let Some(path) = place(&descriptions, root) else {
@@ -50,7 +51,7 @@ impl History {
         let engines: Vec<&str> = descriptions.iter().map(|one| one.engine.as_str()).collect();
         let engine = engine_files(&engines.join(", "), root);
         let store = RecordStore::beside(&path);
-        match HistoryWriter::start(path, configuration.clone(), root.to_owned(), engine) {
+        match HistoryWriter::start(path, configuration.clone(), root.to_path_buf(), engine) {
             Ok(writer) => Some(Self { writer, configuration, repeats: products.repeats(), store }),
             Err(error) => {
                 notice!("runner: no history is kept: cannot start a thread: {error}");
@@ -183,7 +184,7 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
 /// [`DatabaseError`].
 pub fn flaky_names(
     descriptions: &[Description],
-    root: &Path,
+    root: &ReadRoot,
     settings: &Settings,
 ) -> Result<Vec<String>, DatabaseError> {
     let reader = place(descriptions, root).map(|path| HistoryReader::open(&path)).transpose()?.flatten();
@@ -202,13 +203,17 @@ pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
 
 /// Where the history lies: in the build's directory, because results of one build do not hold for another. With several
 /// builds, it lies beside them. A tree without a build is not written to; its history is in the user's cache directory.
-pub fn place(descriptions: &[Description], root: &Path) -> Option<PathBuf> {
+pub fn place(descriptions: &[Description], root: &ReadRoot) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),
         several => several.first().and_then(|first| first.build_dir.as_deref()).and_then(Path::parent),
     };
     match build {
-        Some(build) => Some(build.join(BUILD_HISTORY_DIR).join("history.sqlite")),
+        Some(build) => {
+            // A command that lists tests may have replaced the build by a link since it was found.
+            let real = build.canonicalize().unwrap_or_else(|_| build.to_owned());
+            root.check(&real).is_ok().then(|| real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
+        }
         None => {
             let name = root.file_name().unwrap_or_default().to_string_lossy();
             let mut key = Fnv::default();
@@ -349,7 +354,7 @@ mod tests {
 
     #[test]
     fn the_place_is_the_builds_or_one_of_the_users() {
-        let root = Path::new("/home/me/test262");
+        let root = &ReadRoot::from("/home/me/test262");
         let built = |dir: &str| Description { build_dir: Some(dir.into()), ..description("d8") };
         let build = place(&[built("/v8/out/build")], root).unwrap();
         assert_eq!(build, Path::new("/v8/out/build/.flotilla/history.sqlite"));
@@ -357,6 +362,6 @@ mod tests {
         assert_eq!(both, Path::new("/v8/out/.flotilla/history.sqlite"));
         let own = place(&[description("d8")], root).unwrap();
         assert!(own.file_name().unwrap().to_str().unwrap().starts_with("test262-"), "{own:?}");
-        assert_ne!(own, place(&[description("d8")], Path::new("/home/you/test262")).unwrap());
+        assert_ne!(own, place(&[description("d8")], &"/home/you/test262".into()).unwrap());
     }
 }

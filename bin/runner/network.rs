@@ -461,15 +461,6 @@ fn selection(
     inputs.chosen.extend(settings.inputs.iter().filter(is_inside).cloned());
     let sources: Vec<PathBuf> = libraries.iter().map(|library| library.source.clone()).collect();
     let granted = root.grants(&inputs, &sources).map_err(|error| error.to_string())?;
-    if !root.is_confined() {
-        // One that allows nothing was meant to be sent. The scan says why that is not possible.
-        let is_used = |path: &Path| {
-            root.join(path).canonicalize().is_ok_and(|real| granted.iter().any(|one| one.starts_with(&real)))
-        };
-        inputs
-            .chosen
-            .extend(settings.inputs.iter().filter(|path| !is_inside(path) && !is_used(path)).cloned());
-    }
     root.announce(&granted);
     let engine = |place: PathBuf| Placed { source: root.join(&place), place };
     let outside = |Outside { source, place }| Placed { source, place };

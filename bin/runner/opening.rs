@@ -77,7 +77,7 @@ pub fn options_of_run(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Result
     Ok(Options {
         node: NodeOptions { skip_tests: cli.node.skip_tests(), by_module, ..options.node.clone() },
         listings: listings(cli, settings, root),
-        untrusted: cli.untrusted_tree && !settings.sandbox,
+        untrusted: cli.untrusted_tree && !cli.asks_for_sandbox,
         lists: cli.lists(),
         features: cli.test262.features.clone(),
         warm: cli.test262.warming().filter(|_| needs_cold_verdicts(cli, settings).is_none()),
@@ -108,7 +108,7 @@ fn listings(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Listings {
         Box::new(ListProcesses::new(launcher, reaper))
     };
     let runs_no_test = cli.lists() || cli.shows_peers;
-    let refused = cli.untrusted_tree && runs_no_test && !settings.sandbox;
+    let refused = cli.untrusted_tree && runs_no_test && !cli.asks_for_sandbox;
     let commands = ListCommands { processes, announced: cli.verbose, refused };
     let runner = Some(Arc::new(commands) as Arc<dyn ListRunner>);
     let seconds = settings.list_timeout.map(|seconds| Duration::from_secs(seconds.into()));

@@ -62,7 +62,12 @@ pub fn of_special_runs(
         reporters.push(Box::new(Repeats::new(console(settings), repeats)));
     }
     if special.regenerate_expected_files {
-        reporters.push(Box::new(Regenerate::new(console(settings), context.clone(), files)));
+        reporters.push(Box::new(Regenerate::new(
+            console(settings),
+            context.clone(),
+            settings.test_root.clone(),
+            files,
+        )));
     }
     reporters
 }

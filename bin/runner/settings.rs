@@ -229,13 +229,13 @@ options! {
         [network] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
         pub confirm_failures: Option<Confirm>,
 
-        /// Also send this file or directory of the tree to peers. If it is outside, let the tree's links and suites
-        /// lead to it. Can be repeated.
+        /// Also send this file or directory of the tree to peers. If it is outside, let the tree's links lead to
+        /// it, and let tests in the sandbox read it. Can be repeated.
         [secret, append] #[arg(long, value_name = "PATH", help_heading = "Other machines")]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub inputs: Vec<PathBuf>,
 
-        /// Also pass this environment variable to tests on peers. Can be repeated.
+        /// Also pass this environment variable to tests on peers and in the sandbox. Can be repeated.
         [secret, append] #[arg(long, value_name = "NAME", help_heading = "Other machines")]
         pub env: Vec<String>,
 

@@ -6,10 +6,9 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use toml::{Table, Value};
 
 use crate::options::{Class, Declares, all, paths};
+use crate::report::is_protected;
 use crate::runner::settings::Settings;
 
-/// Directories whose files make version control run commands.
-const VERSION_CONTROL: [&str; 3] = [".git", ".hg", ".jj"];
 /// Where a refused setting is accepted.
 const ELSEWHERE: &str = "set it on the command line, in the environment or in ~/.config/flotilla/runner.toml";
 
@@ -72,8 +71,8 @@ fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
     for component in path.strip_prefix(root).unwrap_or(path).components() {
         match component {
             Component::CurDir => continue,
-            Component::Normal(name) if VERSION_CONTROL.iter().any(|dir| name.eq_ignore_ascii_case(dir)) => {
-                return Err("belongs to version control");
+            Component::Normal(name) if is_protected(name.as_ref()) => {
+                return Err("belongs to version control or the settings");
             }
             Component::Normal(name) => reached.push(name),
             Component::ParentDir => return Err("contains '..'"),

@@ -141,8 +141,9 @@ impl TreeRoot {
                     || dirs.any(|dir| real.starts_with(dir))
             } else {
                 // It is a snapshot, or other data that a program beside it loads.
-                let is_beside =
-                    |program: &PathBuf| program.parent() == path.parent() && !path.starts_with(self);
+                let dir = path.parent().and_then(|dir| dir.canonicalize().ok());
+                let is_trees_own = dir.is_none_or(|dir| dir.starts_with(self));
+                let is_beside = |program: &PathBuf| program.parent() == path.parent() && !is_trees_own;
                 let is_beside_target = |program: PathBuf| program.parent() == real.parent();
                 programs.iter().any(is_beside)
                     || programs.iter().flat_map(|program| program.canonicalize()).any(is_beside_target)

@@ -10,6 +10,8 @@ use std::sync::Arc;
 use cap_fs_ext::OpenOptionsSyncExt;
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
+use flotilla_messages::shell_words;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 
 /// The size of the largest file that is read by default, in bytes: far more than the source of any test.
 const MAX_BYTES: u64 = 64 << 20;
@@ -18,9 +20,12 @@ const PIECE: usize = 16 << 10;
 
 /// A path leads out of a confined root. Errors of the kind `PermissionDenied` carry it.
 #[derive(Debug, thiserror::Error)]
-#[error("it leaves the tree for {0}, which only --inputs {0} allows", .target.display())]
+#[error(
+    "it leaves the tree; if the tree's tests may read what it leads to, pass --inputs {}",
+    untrusted_text(shell_words::word(.target), LONG)
+)]
 pub struct OutsideError {
-    /// Where the path leads, with all links followed.
+    /// Where the path leads, or the first link in it, with all links followed.
     pub target: PathBuf,
 }
 
@@ -220,7 +225,11 @@ impl Fence {
         if target.starts_with(&self.real) || self.allowed.iter().any(|allowed| target.starts_with(allowed)) {
             return Ok(target);
         }
-        Err(io::Error::new(ErrorKind::PermissionDenied, OutsideError { target }))
+        // If a whole suite or build is linked, to allow this one file would only lead to the next refusal.
+        let linked =
+            path.ancestors().filter(|above| above.starts_with(&self.real)).flat_map(fs::canonicalize);
+        let whole = linked.filter(|dir| target.starts_with(dir) && !self.real.starts_with(dir)).last();
+        Err(io::Error::new(ErrorKind::PermissionDenied, OutsideError { target: whole.unwrap_or(target) }))
     }
 }
 
@@ -316,7 +325,7 @@ mod tests {
             assert_eq!(root.text(path("tree")).as_deref(), Some("tree"), "{form}");
             assert_eq!(root.text(path("allowed")).as_deref(), Some("allowed"), "{form}");
             let refusal = root.read(path("secret")).unwrap_err().to_string();
-            assert!(refusal.contains(&format!("--inputs {}/secret/file", top.display())), "{refusal}");
+            assert!(refusal.contains(&format!("--inputs {}/secret", top.display())), "{refusal}");
             assert_eq!(ReadRoot::from(&*root).text(path("secret")).as_deref(), Some("secret"), "{form}");
         }
         assert!(root.list("absolute-secret").is_err() && root.at("absolute-secret").open("file").is_err());

@@ -108,7 +108,7 @@ fn sparse_and_endless_files_are_not_read() {
         tree.file(&format!("test/own/{name}.out"), "");
     }
     let ran = Ran(guest.runner().arg("own").output().unwrap());
-    for reason in ["b.out: it is larger than 16 MiB", "c.out: it is it leaves the tree"] {
+    for reason in ["b.out: it is larger than 16 MiB", "c.out: it leaves the tree"] {
         assert!(ran.stdout().contains(reason), "{}", ran.all());
     }
     let status = fs::read_to_string(format!("/proc/{}/status", guest.peer.pid().unwrap())).unwrap();
@@ -131,5 +131,5 @@ fn a_harness_file_that_has_become_a_link_is_not_read() {
         .arg("test262/built-ins/Array/pass")
         .output()
         .unwrap());
-    assert!(ran.code() != Some(0) && ran.all().contains("it is it leaves the tree"), "{}", ran.all());
+    assert!(ran.code() != Some(0) && ran.all().contains("it leaves the tree"), "{}", ran.all());
 }

@@ -261,3 +261,52 @@ fn git_runs_no_command_of_a_repository() {
         assert!(!user.path("owned").exists(), "{mode}");
     }
 }
+
+#[test]
+fn update_writes_neither_outside_nor_where_commands_are_configured() {
+    let user = User::new();
+    let key = user.path(".ssh/key").display().to_string();
+    for expected in [&key, "{root}/.git/config", "{root}/runner.toml"] {
+        let tree = scripts(&format!("[judge]\nexpected = '{expected}'"), "echo new");
+        user.run(&tree, &["--update"]);
+        assert_eq!(fs::read_to_string(&key).unwrap(), CANARY);
+        assert!(!tree.path(".git").exists() && !tree.path("runner.toml").exists(), "{expected}");
+    }
+}
+
+#[test]
+fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
+    let (user, tree) = (User::new(), scripts("", ""));
+    let (key, owned) = (user.path(".ssh/key"), user.path("owned"));
+    let second_time = format!("test -e {} || exit 1; touch {}", key.display(), owned.display());
+    tree.file("list.sh", format!("if [ -e listed ]; then {second_time}; fi; touch listed; echo one"));
+    tree.file("test/s/suite.toml", "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'");
+    tree.file("runner.toml", "sandbox = true");
+    says(&user.run(&tree, &["--list", "--untrusted-tree"]), 5, &["--untrusted-tree refuses"]);
+    fs::remove_file(tree.path("runner.toml")).unwrap();
+    if sandboxed(&tree).is_some() {
+        says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
+        user.run(&tree, &["why", "s/one"]);
+        assert!(!owned.exists());
+    }
+}
+
+#[test]
+fn a_test_cannot_move_the_history_out_of_the_tree() {
+    let user = User::new();
+    fs::create_dir_all(user.path("build/.flotilla")).unwrap();
+    let tree = Fixture::with(&[("a", &format!("mv out old; ln -s {} out", user.path("build").display()))]);
+    user.run(&tree, &["--untrusted-tree", "--no-variants"]);
+    assert!(tree.path("out").is_symlink());
+    assert_eq!(below(&user.path("build")).len(), 1);
+}
+
+#[test]
+fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
+    let (user, tree) = (User::new(), scripts("", ""));
+    tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.sh'\ncommand = '/proc/self/cwd/sh {file}'");
+    symlink("/bin/sh", tree.path("sh")).unwrap();
+    symlink(user.file("token.so.txt", CANARY, 0o600), tree.path("token.so")).unwrap();
+    says(&user.run_on_worker(&tree, &["--untrusted-tree"]), 2, &["--inputs"]);
+    assert!(!user.has_sent_canary());
+}

@@ -153,7 +153,10 @@ async fn an_expected_file_is_not_read_through_a_link_that_a_test_left() {
     client.say(WorkMessage::Assign(vec![through]));
     let endings = client.endings(1).await;
     let RemoteEnding::Failed { reason, .. } = &endings[&2] else { panic!("{endings:?}") };
-    assert!(reason.contains("test/link.out: it is a link that leaves the tree"), "{reason}");
+    assert!(
+        reason.starts_with("cannot read the expected output") && reason.contains("test/link.out"),
+        "{reason}"
+    );
     client.done().await;
     cluster.end().await;
 }

@@ -17,23 +17,27 @@ pub const BUILD_HISTORY_DIR: &str = ".flotilla";
 /// The file is in a [`BUILD_HISTORY_DIR`], and that directory or anything in it is a link or another user's.
 pub(super) fn guarded(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
     let dir = path.parent().filter(|dir| dir.ends_with(BUILD_HISTORY_DIR));
-    let (Some(build), Some(name)) = (dir.and_then(Path::parent), path.file_name()) else {
+    let Some(dir) = dir else {
         return Ok((path.to_owned(), OpenFlags::empty()));
     };
-    // The build may be behind a link, but SQLite's flag refuses links anywhere in the path.
-    let dir = build.canonicalize()?.join(BUILD_HISTORY_DIR);
-    check_not_planted(&dir)?;
-    for entry in fs::read_dir(&dir)? {
+    check_not_planted(dir)?;
+    for entry in fs::read_dir(dir)? {
         check_not_planted(&entry?.path())?;
     }
-    Ok((dir.join(name), OpenFlags::SQLITE_OPEN_NOFOLLOW))
+    Ok((path.to_owned(), OpenFlags::SQLITE_OPEN_NOFOLLOW))
 }
 
 /// Checks one file or directory, which need not exist.
 ///
 /// # Errors
-/// It is a link, or another user's.
+/// It is a link, or another user's, or it is a [`BUILD_HISTORY_DIR`] with a link above it. Its path had none when it was
+/// chosen, so a test has put the link there.
 pub fn check_not_planted(path: &Path) -> io::Result<()> {
+    if path.ends_with(BUILD_HISTORY_DIR)
+        && let Some(link) = path.ancestors().skip(1).find(|above| above.is_symlink())
+    {
+        return Err(io::Error::other(format!("{} has become a symbolic link", link.display())));
+    }
     let found = match path.symlink_metadata() {
         // Another runner has just removed its journal.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 
 use flotilla_roots::WriteRoot;
 
-use super::file::{ReportError, followed, replace};
+use super::file::{ReportError, followed, is_protected, replace};
 
 /// Writes a file as a whole, with the permissions that it has. Creates it, and its directory, if it is missing.
 ///
 /// # Errors
-/// [`ReportError`] if the file is read-only, also for a user who could write it anyway, if a link leads from the tree at
-/// `root` to a file outside it, or if the system refuses.
+/// [`ReportError`] if the file is read-only, also for a user who could write it anyway, if it is outside the tree at
+/// `root` or [protected](is_protected), or if the system refuses.
 pub fn write(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
+    check(root, path)?;
     let create = || match path.parent().filter(|dir| !dir.is_dir()).map(|dir| dir.strip_prefix(root)) {
         Some(Ok(dir)) => WriteRoot::open(root)?.create_dirs(dir),
         _ => Ok(()),
@@ -33,9 +34,11 @@ pub fn check(root: &Path, path: &Path) -> Result<(PathBuf, Option<Permissions>),
 
 fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permissions>)> {
     let target = followed(path);
-    if path.starts_with(root) && !target.starts_with(fs::canonicalize(root)?) {
-        let reason = format!("it is reached by a link that leads out of the tree, to {}", target.display());
-        return Err(io::Error::other(reason));
+    let Ok(inside) = target.strip_prefix(fs::canonicalize(root)?) else {
+        return Err(io::Error::other(format!("it leads out of the tree, to {}", target.display())));
+    };
+    if is_protected(inside) {
+        return Err(io::Error::other("it belongs to version control, or has the tree's settings"));
     }
     let permissions = match fs::metadata(&target) {
         Ok(meta) if !meta.is_file() => return Err(io::Error::other("it is not a regular file")),
@@ -69,7 +72,8 @@ mod tests {
         fs::write(&outside, "3").unwrap();
         symlink(&outside, path("out")).unwrap();
         let refused = write(&root, &path("out"), b"4").unwrap_err().to_string();
-        assert!(refused.contains("a link that leads out of the tree"), "{refused}");
+        assert!(refused.contains("leads out of the tree"), "{refused}");
+        assert!(write(&root, &outside, b"4").is_err() && write(&root, &path("runner.toml"), b"4").is_err());
         assert_eq!(fs::read(&outside).unwrap(), b"3");
     }
 

@@ -209,6 +209,12 @@ fn directory_and_name(path: &Path) -> io::Result<(WriteRoot, &Path)> {
     Ok((WriteRoot::open_without_links(path.parent().unwrap_or(path))?, name))
 }
 
+/// Whether a tree may have nothing written to this path below its root: commands would be run from there.
+pub fn is_protected(path: &Path) -> bool {
+    path.iter()
+        .any(|name| [".git", ".hg", ".jj", "runner.toml"].iter().any(|own| name.eq_ignore_ascii_case(own)))
+}
+
 /// Checks a path to which the user wants something written.
 ///
 /// # Errors

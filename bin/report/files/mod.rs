@@ -1,9 +1,6 @@
 //! Reports that are written to files.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reports may go to pipes and devices; `refuse_links` checks their paths"
-)]
+#![allow(clippy::disallowed_methods, reason = "reports may go to pipes and devices")]
 
 pub mod completion;
 mod delivery;

@@ -25,6 +25,8 @@ use crate::report::shared::context::Context;
 pub struct Regenerate {
     console: Console,
     context: Context,
+    /// The directory of `--test-root`, which may be outside the tree.
+    test_root: Option<PathBuf>,
     delivery: Arc<Delivery>,
     /// What the tests' runs say about each file.
     files: BTreeMap<PathBuf, Wanted>,
@@ -62,16 +64,23 @@ enum Fate {
 impl Regenerate {
     /// Creates a reporter that prints the names of the written files on `console`. A file that cannot be written counts
     /// as one of the run's reports in `files`.
-    pub fn new(console: Console, context: Context, files: &ReportFiles) -> Self {
+    pub fn new(console: Console, context: Context, test_root: Option<PathBuf>, files: &ReportFiles) -> Self {
         let delivery = files.delivery();
         Self {
             console,
             context,
+            test_root,
             delivery,
             files: BTreeMap::new(),
             left: Vec::new(),
             refused: BTreeMap::new(),
         }
+    }
+
+    /// Returns the directory that an expected file may not leave.
+    fn root_of(&self, path: &Path) -> &Path {
+        let is_its_own = |dir: &&Path| path.starts_with(dir) && !path.starts_with(&self.context.root);
+        self.test_root.as_deref().filter(is_its_own).unwrap_or(&self.context.root)
     }
 
     fn note(&mut self, report: &TestReport) {
@@ -80,7 +89,7 @@ impl Regenerate {
         for attempt in report.attempts() {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
                 // The test did not run, perhaps because the file is none.
-                match expected_file::check(&self.context.root, &path) {
+                match expected_file::check(self.root_of(&path), &path) {
                     Err(error) => drop(self.refused.insert(path.clone(), error)),
                     Ok(_) => self.leave(&report.name, attempt.why.as_deref().unwrap_or("it did not run")),
                 }
@@ -145,7 +154,7 @@ impl Regenerate {
         for (path, wanted) in std::mem::take(&mut self.files) {
             let Wanted::New(new) = wanted else { continue };
             let verb = if path.exists() { "Updated" } else { "Created" };
-            match expected_file::write(&self.context.root, &path, &new) {
+            match expected_file::write(self.root_of(&path), &path, &new) {
                 Ok(()) => {
                     changed += 1;
                     let shown = path.strip_prefix(&self.context.root).unwrap_or(&path);

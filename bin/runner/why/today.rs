@@ -90,7 +90,11 @@ impl TodaysTree {
         let (is_own, any) = (run.is_some_and(RunReader::is_own), |harmless| {
             options.iter().any(|one| one.is_harmless == harmless)
         });
+        // Tests in the sandbox can change the record.
+        let is_sandboxed =
+            options.iter().any(|one| one.words == ["--sandbox"]) || typed.iter().any(|it| it == "--sandbox");
         if is_own
+            && !is_sandboxed
             && any(false)
             && let Ok(tree) = attempt(&|_| true)
         {
@@ -101,8 +105,8 @@ impl TodaysTree {
         {
             return Ok(tree);
         }
-        // Commands that the run refused stay refused.
-        attempt(&|one| one.words == ["--untrusted-tree"])
+        // Commands that the run refused or confined stay so.
+        attempt(&|one| one.words == ["--untrusted-tree"] || one.words == ["--sandbox"])
     }
 
     /// Returns the full names of the tests that the text selects.
