@@ -13,12 +13,18 @@ use crate::support::{Fixture, Ran, until};
 /// Returns the command that runs a tree in a sandbox. Reports a skipped test if that would not be a full one.
 pub fn sandboxed(tree: &Fixture) -> Option<Command> {
     let args = ["--sandbox", "--variants=default"];
-    let complaint = Fixture::with(&[("empty", "")]).run(&args).stderr();
+    let command = |tree: &Fixture| {
+        let mut command = tree.command(&args);
+        // Cargo sets it, and the runner would print that its directories are mounted.
+        command.env_remove("LD_LIBRARY_PATH");
+        command
+    };
+    let complaint = Ran(command(&Fixture::with(&[("empty", "")])).output().unwrap()).stderr();
     if !complaint.is_empty() {
         skipped(&format!("full confinement: {complaint}"));
         return None;
     }
-    Some(tree.command(&args))
+    Some(command(tree))
 }
 
 #[test]
@@ -67,7 +73,9 @@ fn a_test_that_changes_the_engine_ends_the_run() {
 #[test]
 fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
     let tree = Fixture::with(&[("long", "echo half way; : > begun; exec sleep 100")]);
-    let Some(runner) = sandboxed(&tree) else { return };
+    let Some(mut runner) = sandboxed(&tree) else { return };
+    // By this variable, the processes of the tree are found.
+    runner.arg("--env=FIXTURE");
     let mut terminal = Terminal::new(80);
     let mut shell = terminal.start(&["-m"], "\"$@\"; echo paused; read line; kill -KILL %1", &runner);
     terminal.until("the test runs", |terminal| tree.path("begun").exists() && !terminal.is_untouched());
