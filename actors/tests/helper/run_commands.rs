@@ -10,7 +10,6 @@
 //!
 //! The integration tests kill it to see what is left. For measurements, compare it with `xargs -P N -L 1 < FILE`.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -22,8 +21,7 @@ use flotilla_actors::execution::reaper;
 use flotilla_actors::run::{TypedKeys, drive};
 use flotilla_actors::{Reporter, RunOptions, StopSource};
 use flotilla_messages::{
-    Arg, CaseId, Cases, Entry, Event, EventKind, Expectation, Judge, Program, RunHeader, TestCase, TestName,
-    Unrunnable,
+    Arg, CaseId, Cases, Entry, Event, EventKind, Program, RunHeader, TestCase, TestName, Unrunnable,
 };
 use tokio::sync::Notify;
 
@@ -177,32 +175,8 @@ impl Cases for Commands {
             let (id, reason) = (name.path(), "the line is empty".into());
             return Err(Box::new(Unrunnable { name, id, reason }));
         };
-        Ok(TestCase {
-            id: name.path(),
-            name,
-            prefix: Vec::new(),
-            program: Program::Shell(Arg::Text(program.clone())),
-            args: args.iter().cloned().map(Arg::Text).collect(),
-            env: BTreeMap::new(),
-            unset_env: Vec::new(),
-            timeout: self.timeout,
-            term_grace: None,
-            judge: Judge::ExitCode,
-            recipe: None,
-            expected_file: None,
-            expectation: Expectation::pass(),
-            slow: false,
-            heavy: false,
-            group: None,
-            retries: None,
-            serial: false,
-            marked_flaky: None,
-            warm: None,
-            process: None,
-            setup: None,
-            relative_paths: false,
-            variant_flags: Vec::new(),
-            random_seed: None,
-        })
+        let program = Program::Shell(Arg::Text(program.clone()));
+        let args = args.iter().cloned().map(Arg::Text).collect();
+        Ok(TestCase { args, ..TestCase::new(name, program, self.timeout) })
     }
 }

@@ -119,6 +119,12 @@ impl Entry {
         }
     }
 
+    /// True if the entry of a plain list applies to the variant of this name, in this mode.
+    pub fn covers(&self, variant: &str, strict: bool) -> bool {
+        let half = if strict { Half::Strict } else { Half::Sloppy };
+        self.half.is_none_or(|own| own == half) && self.variant_name.as_ref().is_none_or(|own| own == variant)
+    }
+
     /// True if the entry applies to all variants and modes.
     fn is_general(&self) -> bool {
         self.variant.is_none() && self.half.is_none()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::entries::{Entry, EntryFile, Half, Layer, Naming, Subject};
+use super::entries::{Entry, EntryFile, Layer, Naming, Subject};
 use super::plain;
 
 /// The lines of a plain list, with what a run has found out about the tests that they name. Tests are given by their full
@@ -28,12 +28,8 @@ impl ListLines {
 
     /// Notes that a test ran in a variant and mode.
     pub fn ran(&mut self, test: &str, variant: &str, strict: bool) {
-        let half = if strict { Half::Strict } else { Half::Sloppy };
         for index in self.entries_of(test) {
-            let Entry { half: own_half, variant_name, .. } = &self.file.entries[index];
-            let covers = own_half.is_none_or(|own| own == half)
-                && variant_name.as_ref().is_none_or(|own| own == variant);
-            if covers {
+            if self.file.entries[index].covers(variant, strict) {
                 self.tried.insert(index);
             } else {
                 self.untried.insert(index);

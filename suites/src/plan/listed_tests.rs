@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::expectations::entries::{Half, Layer};
+use crate::expectations::entries::Layer;
 use crate::expectations::plain::written;
 use crate::expectations::{Entry, Outcomes};
 use crate::kind::Strictness;
@@ -112,11 +112,7 @@ impl Products {
 
 impl ListedEntry {
     fn new(entry: &Entry, of_test: &BTreeSet<TestPart>, has_twin: bool) -> Self {
-        let covers = |part: &&TestPart| {
-            let half = if part.strict { Half::Strict } else { Half::Sloppy };
-            entry.half.is_none_or(|own| own == half)
-                && entry.variant_name.as_ref().is_none_or(|own| *own == part.variant)
-        };
+        let covers = |part: &&TestPart| entry.covers(&part.variant, part.strict);
         Self {
             line: entry.line,
             parts: of_test.iter().filter(covers).cloned().collect(),
