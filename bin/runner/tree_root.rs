@@ -30,7 +30,7 @@ pub struct TreeRoot {
     files: ReadRoot,
     /// What the settings name, without links.
     named: Vec<PathBuf>,
-    /// The same as it was named, but absolute.
+    /// What the settings name, as absolute paths that may have links.
     as_named: Vec<PathBuf>,
     /// The home of `peerd`, without links, if there is one.
     home: Option<PathBuf>,
@@ -41,7 +41,7 @@ pub struct TreeRoot {
 /// Why a file may not be given to tests.
 #[derive(Debug, thiserror::Error)]
 pub enum GrantError {
-    /// Only the tree has named it.
+    /// The file is outside, and only the tree has named it.
     #[error("the tree names {}, but {source}", shown(path))]
     Outside {
         /// The path that the tree has named.
@@ -49,7 +49,7 @@ pub enum GrantError {
         /// Where it leads.
         source: OutsideError,
     },
-    /// It has this machine's key.
+    /// The file is in the home of `peerd`, which has this machine's key.
     #[error("tests would get {}, which belongs to the home of peerd", shown(.0))]
     Home(PathBuf),
 }
@@ -140,7 +140,7 @@ impl TreeRoot {
                     || of_programs.contains(&path)
                     || dirs.any(|dir| real.starts_with(dir))
             } else {
-                // It is a snapshot, or other data that a program beside it loads.
+                // The file is a snapshot, or other data that a program beside it loads.
                 let dir = path.parent().and_then(|dir| dir.canonicalize().ok());
                 let is_trees_own = dir.is_none_or(|dir| dir.starts_with(self));
                 let is_beside = |program: &PathBuf| program.parent() == path.parent() && !is_trees_own;
