@@ -155,7 +155,8 @@ fn table_of_options() -> String {
 
 /// As [`agrees`], for the part of a file between `<!-- MARK -->` and `<!-- /MARK -->`.
 fn part_agrees(file: &str, mark: &str, wanted: &str) {
-    let (start, end) = (format!("<!-- {mark} -->\n"), format!("<!-- /{mark} -->"));
+    let start = format!("<!-- {mark} -->\n");
+    let end = format!("<!-- /{mark} -->");
     agrees(file, |text| {
         let (before, rest) = text.split_once(&start).expect("the file has the first mark");
         let (_, after) = rest.split_once(&end).expect("the file has the second mark");
@@ -180,7 +181,8 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     schema["title"] = file.into();
     // A profile has the same keys, except `profile`.
     if let Some(properties) = schema["properties"].as_object() {
-        let (mut inner, own) = (properties.clone(), properties.contains_key("profile"));
+        let mut inner = properties.clone();
+        let own = properties.contains_key("profile");
         inner.remove("profile");
         if own {
             schema["$defs"]["Profile"] = serde_json::json!({
@@ -247,9 +249,11 @@ fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
         format!("| `{}` | {} | {} |\n", name.unwrap(), meaning.unwrap(), fields.join(" "))
     };
     let rows: String = schema["oneOf"].as_array().unwrap().iter().map(row).collect();
-    let (start, end) = ("<!-- events -->\n", "<!-- /events -->");
+    let start = "<!-- events -->\n";
+    let end = "<!-- /events -->";
     agrees("docs/events.md", |text| {
-        let (before, after) = (text.split_once(start).unwrap().0, text.split_once(end).unwrap().1);
+        let before = text.split_once(start).unwrap().0;
+        let after = text.split_once(end).unwrap().1;
         format!("{before}{start}| `type` | meaning | fields |\n|---|---|---|\n{rows}{end}{after}")
     });
 }

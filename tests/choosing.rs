@@ -196,7 +196,8 @@ fn tests_whose_files_changed_can_be_selected() {
 
 #[test]
 fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
-    let (tree, outer) = (tree(), Fixture::new());
+    let tree = tree();
+    let outer = Fixture::new();
     support::copy(&tree.root(), &outer.path("engine"));
     for words in [&["init", "-q"][..], &["add", "."], &["commit", "-q", "-m", "all"]] {
         git(&outer.root(), words);

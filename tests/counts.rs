@@ -35,7 +35,8 @@ fn one_of_each() -> Fixture {
 #[test]
 fn every_test_is_counted_and_named_for_what_it_is() {
     let tree = one_of_each();
-    let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+    let results = tree.path("r.json");
+    let junit = tree.path("r.xml");
     let ran = tree.run(&[
         "--no-network",
         "--json-test-results",
@@ -114,7 +115,8 @@ fn a_run_that_runs_out_of_time_fails_and_names_what_did_not_run() {
     for name in ["a", "b", "c"] {
         tree.file(&format!("test/own/{name}.sh"), if name == "a" { "exit 0\n" } else { "exec sleep 60\n" });
     }
-    let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+    let results = tree.path("r.json");
+    let junit = tree.path("r.xml");
     let files = ["--json-test-results", results.to_str().unwrap(), "--junitout", junit.to_str().unwrap()];
     let run = |more: &[&str]| {
         let args = ["own", "-j1", "--no-network", "--no-history", "--total-timeout-sec=2"];

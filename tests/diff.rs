@@ -18,7 +18,8 @@ fn diff(args: &[&Path], more: &[&str]) -> Ran {
 fn two_runs_of_a_tree_are_compared() {
     let tree =
         Fixture::with(&[("same", "exit 1"), ("worse", "exit 0"), ("better", "exit 1"), ("gone", "exit 0")]);
-    let (old, new) = (tree.path("old.json"), tree.path("new.json"));
+    let old = tree.path("old.json");
+    let new = tree.path("new.json");
     let run = |file: &Path| {
         tree.run(&[
             "-j2",
@@ -83,7 +84,8 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
     run("old.json", "[]");
     tree.test("breaks", "exit 1");
     run("new.json", "[[ALWAYS, {'fails': [FAIL], 'passes': [FAIL], 'breaks': [FAIL], 'later': [SKIP]}]]");
-    let (old, new) = (tree.path("old.json"), tree.path("new.json"));
+    let old = tree.path("old.json");
+    let new = tree.path("new.json");
     let ran = diff(&[&old, &new], &[]);
     let expected = "\
 1 newly failing:

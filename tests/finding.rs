@@ -211,8 +211,8 @@ const ODD: [&str; 13] = [
 fn every_list_is_read_back_as_the_same_tests() {
     let tree = own(&ODD.map(|name| (name, if name == "acb" { "exit 0" } else { "exit 1" })));
     let known = tree.path("known.txt");
-    let (write, read) =
-        (format!("--write-expectations={}", known.display()), format!("--expectations={}", known.display()));
+    let write = format!("--write-expectations={}", known.display());
+    let read = format!("--expectations={}", known.display());
     says(&tree.run(&["own", &write]), 1, &["13 tests: 1 passed, 12 failed"]);
     let list = fs::read_to_string(&known).unwrap();
     says(&tree.run(&["own", &read]), 0, &["1 passed, 12 failed as expected"]);

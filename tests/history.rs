@@ -128,7 +128,8 @@ fn reports_say_where_the_time_went_and_agree_with_the_exit_code() {
         if failing {
             tree.test("z", "sleep 0.1; exit 1");
         }
-        let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+        let results = tree.path("r.json");
+        let junit = tree.path("r.xml");
         let ran = tree.run(&[
             "-j1",
             "--variants=default",

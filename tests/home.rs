@@ -17,7 +17,8 @@ fn run(fixture: &Fixture, machine: &Machine) -> Ran {
 #[test]
 fn a_daemon_with_another_identity_is_reported_and_the_tests_still_run() {
     let fixture = Fixture::with(&[("a", "exit 0")]);
-    let (ours, theirs) = (Machine::new(), Machine::running());
+    let ours = Machine::new();
+    let theirs = Machine::running();
     std::os::unix::fs::symlink(theirs.home().socket(), ours.home().socket()).unwrap();
     let ran = run(&fixture, &ours);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());

@@ -19,7 +19,8 @@ fn two() -> (Machine, Machine) {
 
 /// The same, with these options for the daemon.
 fn two_with(options: &[&str]) -> (Machine, Machine) {
-    let (peer, own) = (Machine::new(), Machine::new());
+    let peer = Machine::new();
+    let own = Machine::new();
     peer.done(&["approve", &own.pem()]);
     own.done(&["approve", &peer.pem()]);
     peer.start(options);
@@ -209,7 +210,8 @@ fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
 
 #[test]
 fn peers_leave_the_descriptors_that_local_tests_need() {
-    let ((_peer, own), tree) = (two(), Fixture::with(&[("a", "exit 0")]));
+    let (_peer, own) = two();
+    let tree = Fixture::with(&[("a", "exit 0")]);
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -n 80 && exec \"$@\"", "sh", RUNNER, "--no-config", "-j1", "--root"]);
     command.arg(tree.root()).args((1..=30).map(|host| format!("--peer=127.0.0.{host}:1")));

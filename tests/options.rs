@@ -45,7 +45,8 @@ fn each_architecture_is_run_in_each_mode_and_reports_tell_them_apart() {
     tree.test("odd", "[ $BUILD != x64.debug ]");
     tree.test("known", "[ $BUILD = x64.release ] || [ $BUILD = ia32.release ]");
     tree.status("[['mode == debug', {'known': [FAIL]}]]");
-    let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+    let results = tree.path("r.json");
+    let junit = tree.path("r.xml");
     let ran = tree.run(&[
         "--arch=ia32,x64",
         "--mode=release,debug",

@@ -134,7 +134,8 @@ fn a_stale_pid_file_is_reported_and_replaced() {
 #[test]
 fn after_a_kill_it_starts_again() {
     let machine = Machine::running();
-    let (killed, ports) = (machine.pid().unwrap(), machine.ports());
+    let killed = machine.pid().unwrap();
+    let ports = machine.ports();
     machine.send(Signal::KILL);
     until("it is gone", || machine.pid().is_none());
     assert_eq!(machine.ports(), ports, "nobody took it away");
@@ -257,7 +258,8 @@ fn stop_sends_a_signal_when_the_local_port_does_not_answer() {
 #[test]
 fn stop_leaves_a_process_alone_that_only_has_the_daemons_number() {
     let machine = Machine::running();
-    let (pid, mut other) = (machine.pid().unwrap(), Command::new("sleep").arg("1000").spawn().unwrap());
+    let pid = machine.pid().unwrap();
+    let mut other = Command::new("sleep").arg("1000").spawn().unwrap();
     // As on a disk that several machines share: the file is locked, and its number is another machine's.
     fs::write(machine.path("data/peerd.pid"), format!("{}\n", other.id())).unwrap();
     fs::remove_file(machine.path("data/peerd.ports")).unwrap();

@@ -16,7 +16,8 @@ use support::{Fixture, RUNNER, Ran};
 /// Gives the machines IPv6 addresses instead of those of IPv4, without the usual wait for duplicates.
 fn only_ipv6(bridge: &Bridge, global: bool) {
     for name in bridge.hosts() {
-        let (host, number) = (bridge.host(name), bridge.number(name));
+        let host = bridge.host(name);
+        let number = bridge.number(name);
         ip(&format!("-n {host} address flush dev eth0")).unwrap();
         ip(&format!("-n {host} address add fe80::{number}/64 dev eth0 nodad")).unwrap();
         if global {

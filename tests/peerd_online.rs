@@ -15,7 +15,8 @@ use serde_json::Value;
 
 #[test]
 fn approvals_and_revocations_by_the_daemon_are_saved() {
-    let (machine, other) = (Machine::running(), Machine::new());
+    let machine = Machine::running();
+    let other = Machine::new();
     let name = other.name();
     assert_eq!(machine.done(&["approve", &other.pem()]), format!("approved: {name}\n"));
     assert_eq!(machine.done(&["trust", &other.pem()]), format!("already approved: {name}\n"));
@@ -40,7 +41,8 @@ fn approvals_and_revocations_by_the_daemon_are_saved() {
 
 #[test]
 fn approving_an_invalid_key_at_the_daemon_is_an_error() {
-    let (machine, other) = (Machine::running(), Machine::new());
+    let machine = Machine::running();
+    let other = Machine::new();
     machine.refused(&["approve", &machine.pem()], 1, &["own key"]);
     machine.refused(&["revoke", &machine.name()], 1, &["own key"]);
     machine.refused(&["approve", &other.name()], 1, &["no machine with that fingerprint was found"]);
@@ -104,7 +106,8 @@ fn watching_continues_until_the_reader_leaves() {
 
 #[test]
 fn a_daemon_with_another_identity_is_detected() {
-    let (machine, other) = (Machine::running(), Machine::running());
+    let machine = Machine::running();
+    let other = Machine::running();
     fs::rename(other.home().socket(), machine.home().socket()).unwrap();
     for command in ["peers", "status"] {
         machine.refused(&[command], 1, &["a different identity", "data/peerd.sock"]);

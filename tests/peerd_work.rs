@@ -27,7 +27,8 @@ use rustix::process::Signal;
 
 /// Starts a machine that works for others, and connects a client that it trusts.
 async fn connected(settings: &str) -> (Machine, Machine, Client) {
-    let (peer, own) = (Machine::new(), Machine::new());
+    let peer = Machine::new();
+    let own = Machine::new();
     fs::write(peer.path("peerd.toml"), settings).unwrap();
     peer.done(&["approve", &own.pem()]);
     peer.start(&[]);

@@ -120,7 +120,8 @@ fn json_has_every_run_as_v8s_does_and_the_verdict_of_every_test() {
         .iter()
         .map(|one| {
             let text = |key: &str| one[key].as_str().unwrap();
-            let (run, flaky) = (one["run"].as_u64().unwrap(), one["flaky"] == Value::Bool(true));
+            let run = one["run"].as_u64().unwrap();
+            let flaky = one["flaky"] == Value::Bool(true);
             (text("name"), run, text("result"), text("stdout").trim_end(), flaky)
         })
         .collect();
@@ -154,7 +155,8 @@ fn junit_is_as_surefires() {
 #[test]
 fn flakiness_results_and_completion_have_each_test_once() {
     let tree = tree(&[("a", 0), ("b", 1), ("c", 9)]);
-    let (flakiness, completion) = (tree.path("f.json"), tree.path("done.txt"));
+    let flakiness = tree.path("f.json");
+    let completion = tree.path("done.txt");
     fs::write(&completion, "from before\n").unwrap();
     let args = [
         "--flakiness-results",

@@ -167,7 +167,8 @@ fn only_a_pass_counts_from_a_warm_engine() {
     ]);
     let ran =
         run_warm(&tree, &["--warm=100", "--warm-check=0", "--timeout=2", "--json-test-results=results"]);
-    let (warm, cold) = ("pass; warm", "pass");
+    let warm = "pass; warm";
+    let cold = "pass";
     assert_eq!(
         after(&ran, " default: "),
         [warm, cold, "FAIL", cold, cold, cold, cold, warm, warm],
@@ -197,7 +198,8 @@ fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
 #[test]
 fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
     let mut tests = ["[ -z $WARM ] || kill -KILL $WARM"; 9];
-    (tests[0], tests[8]) = ("true", "true");
+    tests[0] = "true";
+    tests[8] = "true";
     let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
     assert!(ran.stdout().contains("9 tests: 9 passed, 2 warm"), "{}", ran.all());
 }
@@ -250,7 +252,8 @@ fn real_engines_have_the_same_verdicts_warm() {
             .map(|it| (it.replace("; warm", ""), it.ends_with("; warm")))
             .unzip::<_, _, Vec<_>, Vec<_>>()
     };
-    let (cold, warm) = (verdicts(&[]), verdicts(&["--warm=10", "--warm-check=0"]));
+    let cold = verdicts(&[]);
+    let warm = verdicts(&["--warm=10", "--warm-check=0"]);
     assert_eq!(cold.0, warm.0);
     assert!(warm.1.contains(&true) && !cold.1.contains(&true));
 }

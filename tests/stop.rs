@@ -116,7 +116,8 @@ fn a_signal_while_tests_are_listed_ends_the_run_and_the_reports_say_so() {
         let tree = Fixture::new();
         tree.file("list", "touch \"$FIXTURE/lists\"; sleep 1000; sleep 1000");
         tree.file("test/mine/suite.toml", LISTED);
-        let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+        let results = tree.path("r.json");
+        let junit = tree.path("r.xml");
         tree.file("r.json", "old");
         tree.file("r.xml", "old");
         let option = |name: &str, path: &Path| format!("--{name}={}", path.display());

@@ -196,7 +196,8 @@ fn ctrl_c_restores_the_terminal_and_so_does_the_reaper_of_a_killed_runner() {
 fn a_closed_terminal_ends_the_run_unless_sighup_is_ignored() {
     for (ignored, code) in [(false, 4), (true, 1)] {
         let tree = Fixture::with(&[("fails", "exit 1"), PATIENT]);
-        let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+        let results = tree.path("r.json");
+        let junit = tree.path("r.xml");
         let command = tree.command(&[
             "--no-network",
             "-j1",
@@ -302,7 +303,8 @@ fn a_report_that_nobody_reads_ends_with_the_run() {
 #[test]
 fn a_report_to_standard_output_follows_the_text() {
     let tree = Fixture::with(&[("a", "exit 0")]);
-    let (file, link) = (tree.path("both"), tree.path("stdout"));
+    let file = tree.path("both");
+    let link = tree.path("stdout");
     // What /dev/stdout is.
     std::os::unix::fs::symlink("/proc/self/fd/1", &link).unwrap();
     let mut command = tree.command(&["--no-network", "--json-test-results", link.to_str().unwrap()]);
@@ -420,7 +422,8 @@ fn a_reader_that_has_seen_enough_does_not_end_a_run_with_a_report() {
 #[test]
 fn no_pipe_keeps_a_run_from_ending() {
     let tree = Fixture::with(&[("fails", "seq 50000; exit 1")]);
-    let (unopened, unread) = (fifo(&tree, "unopened"), fifo(&tree, "unread"));
+    let unopened = fifo(&tree, "unopened");
+    let unread = fifo(&tree, "unread");
     let _reader = File::options().read(true).write(true).open(&unread).unwrap();
     let runs =
         [("--ci-test-completion", &unopened, 2), ("--junitout", &unread, 5)].map(|(option, pipe, code)| {

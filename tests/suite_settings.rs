@@ -48,7 +48,8 @@ fn a_test_that_skips_itself_neither_passes_nor_fails() {
             ("good", "true"),
         ],
     );
-    let (results, junit) = (tree.path("r.json"), tree.path("r.xml"));
+    let results = tree.path("r.json");
+    let junit = tree.path("r.xml");
     let files = ["--json-test-results", results.to_str().unwrap(), "--junitout", junit.to_str().unwrap()];
     let ran = tree.run(&[&["own", "-p", "verbose"][..], &files].concat());
     says(

@@ -129,7 +129,8 @@ fn own_suites_are_selected_listed_divided_and_shown_like_all_others() {
     assert_eq!(tree.run(&["--list", "list/arithmetic/*"]).stdout().lines().count(), 2);
     says(&tree.run(&["list/aritmetic/add"]), 2, &["did you mean 'list/arithmetic/add'?"]);
     let part = |run: &str| tree.run(&["--list", "--shard-count=2", run, "list", "files", "gtest"]).stdout();
-    let (one, other) = (part("--shard-run=1"), part("--shard-run=2"));
+    let one = part("--shard-run=1");
+    let other = part("--shard-run=2");
     assert_eq!(one.lines().count() + other.lines().count(), 10, "{one}\n{other}");
     let cat = tree.run(&["--cat", "files/greet"]).stdout();
     assert!(cat.contains("print(greeting(\"world\"));"), "{cat}");

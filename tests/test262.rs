@@ -288,7 +288,8 @@ fn a_run_is_summed_up_by_area_and_edition() {
         "features.txt",
         "## Proposed language features\n# why\ncross-realm\n\n## Standard language features\nclass\ndynamic-import\n",
     );
-    let (markdown, file) = (tree.path("summary.md"), tree.path("summary.json"));
+    let markdown = tree.path("summary.md");
+    let file = tree.path("summary.json");
     let ran = tree.run(&["--conformance", markdown.to_str().unwrap()]);
     // A test that passes in only one half does not pass. A test whose frontmatter cannot be read counts.
     for row in [
@@ -322,7 +323,8 @@ fn nothing_is_left_behind() {
 #[test]
 fn nothing_is_left_behind_by_a_runner_that_was_killed() {
     let tree = checkout();
-    let (tmp, shell) = (tree.path("tmp"), tree.path("qjs"));
+    let tmp = tree.path("tmp");
+    let shell = tree.path("qjs");
     fs::create_dir(&tmp).unwrap();
     fs::write(&shell, "#!/bin/sh\nexec sleep 1000\n").unwrap();
     fs::set_permissions(&shell, fs::Permissions::from_mode(0o755)).unwrap();
@@ -443,7 +445,8 @@ fn an_unknown_shell_needs_its_kind() {
 fn a_host_file_is_all_that_another_shell_takes() {
     let tree = checkout();
     let shell = fake_shell(&tree);
-    let (host, kept) = (tree.path("fake.toml"), tree.path("kept"));
+    let host = tree.path("fake.toml");
+    let kept = tree.path("kept");
     let args = [
         "--shell",
         shell.to_str().unwrap(),

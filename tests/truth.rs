@@ -141,7 +141,8 @@ fn a_list_of_known_failures_loses_nothing_about_tests_that_did_not_run() {
 
 #[test]
 fn annotations_name_files_relative_to_a_workspace_that_is_a_link() {
-    let (tree, elsewhere) = (scripts("", &[("a", "exit 1")]), Fixture::new());
+    let tree = scripts("", &[("a", "exit 1")]);
+    let elsewhere = Fixture::new();
     symlink(tree.root(), elsewhere.path("workspace")).unwrap();
     let mut command = tree.command(&[]);
     command.env("GITHUB_ACTIONS", "true").env("GITHUB_WORKSPACE", elsewhere.path("workspace"));

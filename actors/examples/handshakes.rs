@@ -73,7 +73,8 @@ async fn measure(duration: Duration) -> Result<(), Box<dyn std::error::Error>> {
     let name = |key: &SigningKey| Fingerprint::of(&key.verifying_key());
     let trusted = TrustedKeys::from_iter([name(&server), name(&client)]);
     let tls = |key| Tls::new(key, Admission::TrustedKeys(trusted.clone()));
-    let (server_tls, client_tls) = (tls(&server)?, tls(&client)?);
+    let server_tls = tls(&server)?;
+    let client_tls = tls(&client)?;
     let settings = Rc::new(Settings::new(Hello::of_this_build(1)));
     let quotas = Quotas { per_key: 1024, ..Quotas::default() };
     let at = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -90,7 +91,8 @@ async fn measure(duration: Duration) -> Result<(), Box<dyn std::error::Error>> {
     };
     (0..AT_A_TIME).for_each(|_| dial());
     let start = Instant::now();
-    let (mut made, mut failed) = (0_u32, 0_u32);
+    let mut made = 0_u32;
+    let mut failed = 0_u32;
     while start.elapsed() < duration {
         match ends.recv().await {
             Some(true) => made += 1,

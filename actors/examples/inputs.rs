@@ -31,7 +31,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut cache = load();
     let tree = timed("scan, nothing known", || scan(&selection, &mut cache))?;
     timed("save the cache", || cache.save())?;
-    let (counts, directories) = (tree.counts, tree.directories.len());
+    let counts = tree.counts;
+    let directories = tree.directories.len();
     println!("{} files, {} bytes, {directories} directories by content", counts.files, counts.bytes);
     let again = timed("load the cache, scan, all known", || scan(&selection, &mut load()))?;
     println!("{} files were read again", again.counts.read);

@@ -115,7 +115,8 @@ impl Simulation<'_> {
         tests.chunks(1024).for_each(|batch| self.handle(Input::Found(batch.to_vec())));
         self.handle(Input::AllFound);
         for number in 0..executors {
-            let (executor, place) = (ExecutorId(number), Place::Peer(format!("peer{number}")));
+            let executor = ExecutorId(number);
+            let place = Place::Peer(format!("peer{number}"));
             self.handle(Input::Joined { executor, place, credit: 2 * SLOTS, max_heavy: 1 });
         }
         let mut machines = vec![Machine::default(); executors as usize];
@@ -150,7 +151,8 @@ impl Simulation<'_> {
             {
                 running.push(lease);
                 self.steps.push(Reverse((now + length, executor, Step::Ended(lease, length))));
-                let (name, timeout) = (case.name.clone(), case.timeout);
+                let name = case.name.clone();
+                let timeout = case.timeout;
                 self.handle(event(ExecutorEventKind::Started { lease, name, timeout }));
             }
         }
@@ -167,7 +169,8 @@ fn main() -> Result<(), std::num::ParseIntError> {
     };
     println!("| executors | per lease | longest event | makespan / ideal | digest |\n|---|---|---|---|---|");
     for executors in sizes {
-        let (mut cost, mut makespan) = (Cost::default(), 0.0);
+        let mut cost = Cost::default();
+        let mut makespan = 0.0;
         for _ in 0..300_u32.div_ceil(executors) {
             let (core, now, steps, effects) = Default::default();
             makespan = Simulation { core, begun: Instant::now(), now, steps, effects, cost: &mut cost }

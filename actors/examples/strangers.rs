@@ -60,14 +60,16 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut words = std::env::args().skip(1);
     let home = Home::at(words.next().ok_or("which home?")?);
     let end = Instant::now() + Duration::from_secs(words.next().ok_or("for how long?")?.parse()?);
-    let (daemon, ports) = (home.identity()?.fingerprint(), home.ports()?.ok_or("peerd is not running")?);
+    let daemon = home.identity()?.fingerprint();
+    let ports = home.ports()?.ok_or("peerd is not running")?;
     let udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     let settings = Rc::new(Settings::new(Hello::of_this_build(0)));
     let (over, mut ends) = unbounded_channel();
     let mut keys = 0;
     while Instant::now() < end {
         let secret = std::array::from_fn(|_| fastrand::u8(..));
-        let (key, issued) = (&SigningKey::from_bytes(&secret), unix_seconds());
+        let key = &SigningKey::from_bytes(&secret);
+        let issued = unix_seconds();
         if let Some(port) = ports.discovery {
             udp.send_to(&PRESENCE.sign(DatagramKind::Announce, key), (Ipv4Addr::LOCALHOST, port))?;
         }

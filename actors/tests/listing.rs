@@ -41,7 +41,8 @@ fn what_is_printed_comes_with_how_it_ended() {
 
 #[test]
 fn a_command_that_ignores_sigterm_has_ended_within_its_limit() {
-    let (begun, limit) = (Instant::now(), Duration::from_secs(8));
+    let begun = Instant::now();
+    let limit = Duration::from_secs(8);
     let output = listed("trap '' TERM; echo a; while :; do sleep 100; done", limit);
     assert!(output.timed_out && output.stdout == b"a\n", "{output:?}");
     assert!(begun.elapsed() < limit, "{:?}", begun.elapsed());

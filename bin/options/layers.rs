@@ -45,7 +45,8 @@ pub fn lay<T: DeserializeOwned>(sections: &[Section], mut layers: Vec<Layer>) ->
 /// Applies the rules of a section. The crate `config` only replaces keys of a lower layer by those of an upper one.
 fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [Layer]) {
     for option in all(options) {
-        let (key, Rule { append, clears, .. }) = (option.key(), option.rule);
+        let key = option.key();
+        let Rule { append, clears, .. } = option.rule;
         let below = lower.iter_mut().filter_map(|layer| layer.get_mut(section)?.as_table_mut());
         match upper.get_mut(&key) {
             None | Some(Value::Boolean(false)) => {}
@@ -75,7 +76,8 @@ pub fn environment(
     environment: impl IntoIterator<Item = (OsString, OsString)>,
     check: impl Fn(Table) -> Result<(), toml::de::Error>,
 ) -> Result<(Vec<Layer>, Vec<String>), ConfigError> {
-    let (mut layers, mut warnings) = (Vec::new(), Vec::new());
+    let mut layers = Vec::new();
+    let mut warnings = Vec::new();
     // Sorted, because the environment has no defined order: FLOTILLA_LOG__LEVELS__TRUST overrides FLOTILLA_LOG__LEVELS.
     for (name, value) in BTreeMap::from_iter(environment) {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };

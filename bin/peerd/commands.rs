@@ -96,7 +96,8 @@ fn rotate(home: &Home) -> Result<(), CommandError> {
         return Err(CommandError::KeyInUse(pid));
     }
     let handover = home.rotate(&lock)?;
-    let (old, new) = (handover.old(), handover.successor());
+    let old = handover.old();
+    let new = handover.successor();
     print(&format!(
         "old key: {old}\nnew key: {new}\n\
          Run `peerd start`: the peers that it finds will trust the new key instead of the old one.\n\

@@ -198,7 +198,8 @@ impl LogFile {
         }
         // If this fails, the next line tries again.
         if let Ok(file) = append(&self.path) {
-            (state.file, state.torn) = (file, false);
+            state.file = file;
+            state.torn = false;
         }
         Ok(())
     }
@@ -225,7 +226,8 @@ impl State {
             }
         }
         if rest.is_empty() {
-            (self.lost, self.torn) = (0, false);
+            self.lost = 0;
+            self.torn = false;
         } else {
             self.torn |= rest.len() < text.len();
             self.lost += 1;
@@ -385,7 +387,8 @@ mod tests {
     #[test]
     fn a_renamed_file_is_left_when_it_is_reopened() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, old) = (dir.path().join("log/peerd.log"), dir.path().join("log/peerd.log.1"));
+        let path = dir.path().join("log/peerd.log");
+        let old = dir.path().join("log/peerd.log.1");
         let file = LogFile::open(path.clone(), 1000).unwrap();
         file.write("one\n");
         std::fs::rename(&path, &old).unwrap();
@@ -399,7 +402,8 @@ mod tests {
     #[test]
     fn a_full_log_replaces_the_previous_one_or_else_is_emptied() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, old) = (dir.path().join("log"), dir.path().join("log.1"));
+        let path = dir.path().join("log");
+        let old = dir.path().join("log.1");
         let read = |path| std::fs::read_to_string(path).unwrap();
         let file = LogFile::open(path.clone(), 4).unwrap();
         (1..=6).for_each(|number| file.write(&format!("{number}\n")));

@@ -222,8 +222,8 @@ fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
     let one_sided: Vec<&PeerView> =
         there.iter().copied().filter(|peer| is_trusted(peer) && refuses(peer)).collect();
     if !one_sided.is_empty() {
-        let (names, do_not) =
-            (one_sided.iter().map(|peer| shown_peer(peer)), if one_sided.len() == 1 { "does" } else { "do" });
+        let names = one_sided.iter().map(|peer| shown_peer(peer));
+        let do_not = if one_sided.len() == 1 { "does" } else { "do" };
         return Some(format!("Trusted here, but {do_not} not trust this machine: {}.\n", listed(names)));
     }
     if there.is_empty() || !there.iter().all(|peer| is_trusted(peer) && trusts_me(peer)) {

@@ -117,7 +117,8 @@ impl Tail {
 /// The offset where the last `lines` lines begin. Reads backwards from the end, only as far as needed.
 fn last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
     let length = file.seek(SeekFrom::End(0))?;
-    let (mut start, mut wanted) = (length, lines);
+    let mut start = length;
+    let mut wanted = lines;
     let mut block = vec![0; BLOCK_BYTES];
     while start > 0 && wanted > 0 {
         let count = start.min(BLOCK_BYTES as u64);

@@ -128,7 +128,10 @@ impl Merger {
     fn add_start(&mut self, start: StartForm) {
         let all = self.start.get_or_insert_with(|| start.clone());
         // These are about one part.
-        (all.run.shard, all.run.rerun, all.forecast, all.shuffle) = (None, None, None, None);
+        all.run.shard = None;
+        all.run.rerun = None;
+        all.forecast = None;
+        all.shuffle = None;
         all.run.merged = self.counts.len();
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
@@ -239,7 +242,9 @@ impl Merger {
             return;
         };
         if end.stopped.is_some() && (all.stopped.is_none() || end.exit_code > all.exit_code) {
-            (all.stopped, all.reason, all.exit_code) = (end.stopped, end.reason, end.exit_code);
+            all.stopped = end.stopped;
+            all.reason = end.reason;
+            all.exit_code = end.exit_code;
         }
         all.duration_ns = all.duration_ns.max(end.duration_ns);
         all.not_run = all.not_run.saturating_add(end.not_run);

@@ -81,7 +81,8 @@ impl RunReader {
 
     /// `number` is that of a file in a store.
     pub(super) fn of_file(path: &Path, file: File, number: Option<u64>) -> Result<Self, RecordError> {
-        let (is_original, is_running) = (is_original(&file), is_being_written(&file));
+        let is_original = is_original(&file);
+        let is_running = is_being_written(&file);
         let mut lines = LogLines::of_file(path, file, is_original).map_err(RecordError::reading(path))?;
         if lines.advance()? != NextLine::Read && is_running {
             return Err(RecordError::Running(name(number, path)));
@@ -95,7 +96,8 @@ impl RunReader {
         let Some(EventLine { body: LineBody::RunStarted(start), time_us, .. }) = first.clone() else {
             return Err(lines.invalid(&"it is not run_started"));
         };
-        let (begun, started) = (Instant::now(), time_of(time_us));
+        let begun = Instant::now();
+        let started = time_of(time_us);
         Ok(Self {
             lines,
             start: *start,

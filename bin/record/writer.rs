@@ -163,7 +163,8 @@ impl Sinks {
     /// Takes the lines away. Readers of the record see them after a flush, or when they fill a block.
     fn write(&mut self, lines: &mut Vec<u8>) {
         if let Some(Err(error)) = self.events.as_ref().map(|events| events.send(lines)) {
-            (self.events, self.end.events) = (None, Some(error));
+            self.events = None;
+            self.end.events = Some(error);
         }
         self.on_record(|file| file.write(lines));
         lines.clear();
@@ -171,7 +172,8 @@ impl Sinks {
 
     fn on_record(&mut self, operation: impl FnOnce(&mut RecordFile) -> Result<(), RecordError>) {
         if let Some(Err(error)) = self.record.as_mut().map(operation) {
-            (self.record, self.end.record) = (None, Some(error));
+            self.record = None;
+            self.end.record = Some(error);
         }
     }
 }

@@ -142,7 +142,8 @@ pub fn placement() -> Placement {
 }
 
 fn started(test: u64, name: &str) -> EventKind {
-    let (place, timeout) = (Place::Local, Duration::from_secs(10));
+    let place = Place::Local;
+    let timeout = Duration::from_secs(10);
     EventKind::Started { test: CaseId(test), name: test_name(name), place, timeout }
 }
 
@@ -211,7 +212,8 @@ pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestRepor
 
 fn printed(mut report: TestReport, stdout: &str, stderr: &str) -> TestReport {
     if let Some(output) = &mut report.output {
-        (output.stdout, output.stderr) = (Captured::whole(stdout), Captured::whole(stderr));
+        output.stdout = Captured::whole(stdout);
+        output.stderr = Captured::whole(stderr);
     }
     report
 }

@@ -29,7 +29,8 @@ impl RunFacts for Known {
 }
 
 fn log_of(events: &[Event]) -> String {
-    let (version, machine) = ("0.1.0".into(), "alice".into());
+    let version = "0.1.0".into();
+    let machine = "alice".into();
     let info =
         RunInfo { version, machine, argv: vec!["runner".into(), "mjsunit".into()], ..RunInfo::default() };
     let info = Context::for_tests().recorded_in(info);
@@ -45,9 +46,13 @@ fn reader_of(log: String) -> RunReader {
 
 /// Returns what the reporters print and write.
 fn reports(events: impl Iterator<Item = Event>, context: &Context, cases: &Arc<dyn Cases>) -> Vec<String> {
-    let (screen, dir, mut files) = (Screen::default(), tempfile::tempdir().unwrap(), ReportFiles::default());
+    let screen = Screen::default();
+    let dir = tempfile::tempdir().unwrap();
+    let mut files = ReportFiles::default();
     let paths = ["junit", "json", "flakiness", "schedule"].map(|name| dir.path().join(name));
-    let (console, context, cases) = (|| screen.console(true), || context.clone(), || Arc::clone(cases));
+    let console = || screen.console(true);
+    let context = || context.clone();
+    let cases = || Arc::clone(cases);
     let mut reporters: [Box<dyn Reporter>; _] = [
         Box::new(Header::new(console(), false)),
         Box::new(Explain::new(console(), cases())),
@@ -67,10 +72,8 @@ fn reports(events: impl Iterator<Item = Event>, context: &Context, cases: &Arc<d
 }
 
 fn replayed(mut reader: RunReader) -> Vec<String> {
-    let (context, cases) = (
-        Context { reported: Reported::default(), ..Context::of_record(&reader) },
-        reader.cases() as Arc<dyn Cases>,
-    );
+    let context = Context { reported: Reported::default(), ..Context::of_record(&reader) };
+    let cases = reader.cases() as Arc<dyn Cases>;
     reports(reader.by_ref().map_while(Result::ok), &context, &cases)
 }
 
@@ -137,7 +140,8 @@ fn place() -> BoxedStrategy<Place> {
 
 fn arg() -> BoxedStrategy<Arg> {
     let all = |[before, path, after]: [String; 3]| {
-        let (text, whole) = (Arg::Text(before.clone()), Arg::Path(path.clone()));
+        let text = Arg::Text(before.clone());
+        let whole = Arg::Path(path.clone());
         select(vec![text, whole, Arg::Embedded { before, path, after }, Arg::Compiled, Arg::Harness])
     };
     [text(), text(), text()].prop_flat_map(all).boxed()
@@ -173,7 +177,8 @@ prop_compose! {
         left in weighted(0.2, text()), started in maybe(duration()),
     ) -> Output {
         let left_behind = Vec::from_iter(left.map(|name| LeftBehind { name, pid: 7 }));
-        let (memory, started) = (Memory { max_rss, max_vms }, started.map(|since| SystemTime::UNIX_EPOCH + since));
+        let memory = Memory { max_rss, max_vms };
+        let started = started.map(|since| SystemTime::UNIX_EPOCH + since);
         Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, cached: false, warmth: None }
     }
 }
@@ -221,7 +226,9 @@ prop_compose! {
 fn other_kinds(
     (number, text, place, time, stop): (u64, String, Place, Duration, StopReason),
 ) -> Vec<EventKind> {
-    let (test, text, place) = (CaseId(number), || text.clone(), || place.clone());
+    let test = CaseId(number);
+    let text = || text.clone();
+    let place = || place.clone();
     let whys = [
         Why::Next { expected: None },
         Why::Share { expected: Some(time) },

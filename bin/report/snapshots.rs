@@ -190,7 +190,9 @@ fn why() {
         search.0.finish()
     });
     results[0].recall(&[earlier]);
-    let (name, machine, command) = ("2".into(), "emil".into(), "runner".into());
+    let name = "2".into();
+    let machine = "emil".into();
+    let command = "runner".into();
     let run = Some(RunLabel { name, started: 0, machine, commit: None, command, incomplete: None });
     let answer =
         TestAnswer { test: test.path, run, results, machines: Some(machines), ..TestAnswer::default() };

@@ -121,7 +121,9 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
 pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
     let cases = reader.cases();
     // Tests that ran several times have one identity.
-    let (mut failed, mut unrun, mut names_all) = (BTreeSet::new(), BTreeSet::new(), false);
+    let mut failed = BTreeSet::new();
+    let mut unrun = BTreeSet::new();
+    let mut names_all = false;
     let mut under_way = BTreeSet::new();
     for event in reader.by_ref() {
         match event?.kind {

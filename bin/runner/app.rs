@@ -206,20 +206,23 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
     }
     if cli.quickcheck {
         // V8 9.2 standard_runner: --quickcheck.
-        (settings.no_variants, settings.exhaustive_variants) = (false, false);
+        settings.no_variants = false;
+        settings.exhaustive_variants = false;
         settings.variants = Some("stress,default".into());
         settings.slow_tests = Some(settings::Filter::Skip);
         settings.pass_fail_tests = Some(settings::Filter::Skip);
     }
     if let Some(variants) = cli.legacy.variants() {
-        (settings.no_variants, settings.exhaustive_variants) = (false, false);
+        settings.no_variants = false;
+        settings.exhaustive_variants = false;
         settings.variants = Some(variants);
     }
     node::complete(&mut settings, root);
     if cli.special.is_stress() {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(0));
     }
-    let (launch, remote) = (settings.launch.get_or_insert_default(), settings.remote.get_or_insert_default());
+    let launch = settings.launch.get_or_insert_default();
+    let remote = settings.remote.get_or_insert_default();
     cli.elsewhere.apply(launch, remote);
     cli.elsewhere.warnings(launch, remote).into_iter().for_each(tell);
     settings.no_network &= !cli.elsewhere.names_any();
@@ -230,8 +233,11 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
         remote.cache = Some(CacheMode::Off);
     }
     if cli.special.no_capture {
-        (settings.jobs, settings.local_jobs) = (Some(1), None);
-        (settings.network, settings.no_network, settings.peer) = (false, true, Vec::new());
+        settings.jobs = Some(1);
+        settings.local_jobs = None;
+        settings.network = false;
+        settings.no_network = true;
+        settings.peer = Vec::new();
     }
     settings.command_prefix = cli.special.command_prefix(root, settings.command_prefix)?;
     Ok(settings)

@@ -146,7 +146,8 @@ fn file_layers(
     let tree = ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?;
     // The tests of an earlier run in the sandbox may have written the file, with any mode.
     let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
-    let (mut layers, mut of_profile) = (Vec::new(), Vec::new());
+    let mut layers = Vec::new();
+    let mut of_profile = Vec::new();
     for (file, of_tree) in [(&user, false), (&tree, true)] {
         let Some(file) = file else { continue };
         let rights = TreeRights { root: sources.root, untrusted, private: file.private };

@@ -102,8 +102,8 @@ pub fn run(
     let program = std::env::current_exe().map_err(DebuggerError::Program)?;
     let launcher = Launcher::new(root.clone(), environment::of_tests(keeps_lang));
     let name = case.name.to_string();
-    let (builtin, reaper) =
-        (helper_process::shell_command(&program), helper_process::reaper_command(&program));
+    let builtin = helper_process::shell_command(&program);
+    let reaper = helper_process::reaper_command(&program);
     let status = debug(debugger, case, &launcher, &builtin, &reaper)?;
     let line = format!("{name} ran in the debugger ({status}); there is no verdict.");
     Console::monochrome().line(&line);

@@ -136,7 +136,8 @@ impl AppError {
                 Self::LateSubcommand(name)
             }
             Self::Engine(EngineError::Unusable { path, suites, .. }) if is_missing_name(&path) => {
-                let (path, reason) = (shell.unwrap_or_default().into(), "was not found in PATH".into());
+                let path = shell.unwrap_or_default().into();
+                let reason = "was not found in PATH".into();
                 Self::Engine(EngineError::Unusable { path, reason, suites })
             }
             other => other,

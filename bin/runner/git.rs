@@ -214,7 +214,8 @@ fn run_here(command: &ListCommand) -> std::io::Result<(bool, Vec<u8>, Vec<u8>)> 
 /// a working directory, which then has no `.git`.
 fn named_repository(dir: &Path) -> Option<[OsString; 4]> {
     let named = |variable| Path::new(&std::env::var_os(variable)?).canonicalize().ok();
-    let (repository, top) = (named("GIT_DIR")?, named("GIT_WORK_TREE")?);
+    let repository = named("GIT_DIR")?;
+    let top = named("GIT_WORK_TREE")?;
     let is_its_own =
         dir.starts_with(&top) && !dir.ancestors().take_while(|part| *part != top).any(is_repository);
     is_its_own.then(|| ["--git-dir".into(), repository.into(), "--work-tree".into(), top.into()])

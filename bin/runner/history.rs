@@ -95,9 +95,12 @@ impl History {
         if !keeps_unrun || repeats.is_several() {
             return Box::new(recorder);
         }
-        let (tree, cases) = (Arc::clone(tree), Arc::clone(cases));
+        let tree = Arc::clone(tree);
+        let cases = Arc::clone(cases);
         Box::new(recorder.with_unrun(move |end| {
-            let (tree, cases, end) = (Arc::clone(&tree), Arc::clone(&cases), end.clone());
+            let tree = Arc::clone(&tree);
+            let cases = Arc::clone(&cases);
+            let end = end.clone();
             end.summary.is_partial().then(|| Box::new(move || unrun(&tree, &*cases, &end)) as _)
         }))
     }
@@ -348,7 +351,8 @@ mod tests {
             let settings = Settings { extra_flags: vec![flags], ..Settings::default() };
             configuration(&[description("d8")], &settings)
         };
-        let (one, other) = (with("é".repeat(2000) + "1"), with("é".repeat(2000) + "2"));
+        let one = with("é".repeat(2000) + "1");
+        let other = with("é".repeat(2000) + "2");
         assert!(one.len() <= LONGEST_TEXT && one != other);
     }
 

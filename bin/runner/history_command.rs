@@ -233,7 +233,8 @@ fn sorted(what: HistoryView, mut kept: Vec<KeptTest>) -> Vec<KeptTest> {
     });
     kept.dedup_by(|next, first| Name::of(&next.id) == Name::of(&first.id));
     kept.sort_by(|a, b| {
-        let (a, b) = (&a.record, &b.record);
+        let a = &a.record;
+        let b = &b.record;
         match what {
             HistoryView::Slowest => {
                 b.mean.millis().unwrap_or_default().total_cmp(&a.mean.millis().unwrap_or_default())
@@ -295,7 +296,8 @@ fn line(what: HistoryView, test: &KeptTest) -> String {
                     times(record.unexplained)
                 ));
             }
-            let (reasons, failed) = (reasons.join(", "), record.unexpected);
+            let reasons = reasons.join(", ");
+            let failed = record.unexpected;
             format!("{}  {name}: {reasons}; {runs}, {failed} unexpected", local(record.last_flaky_at()))
         }
         HistoryView::Changed => {

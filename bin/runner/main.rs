@@ -43,7 +43,8 @@ pub fn main(words: Vec<OsString>) -> ExitCode {
 
 /// Parses the command line of a run.
 fn parse() -> Result<Cli, clap::Error> {
-    let (mut command, words) = (Cli::command(), command_line());
+    let mut command = Cli::command();
+    let words = command_line();
     let mut matches = command.try_get_matches_from_mut(&words)?;
     let rerun = words.into_iter().next().map(|program| rerun::command(program, &command, &matches));
     let cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;

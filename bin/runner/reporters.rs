@@ -255,7 +255,8 @@ pub fn of_files(
         Box::new(reporter)
     }
     let mut reporters = Vec::new();
-    let (context, cases) = (|| context.clone(), || Arc::clone(cases));
+    let context = || context.clone();
+    let cases = || Arc::clone(cases);
     if let Some(path) = &settings.json_test_results {
         let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
         reporters.push(files.file(path).map(|file| boxed(Json::new(file, context(), cases(), cutoff))));

@@ -47,7 +47,8 @@ pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun 
         let words = words.chain(again[before..].iter().cloned());
         String::from_utf8_lossy(&shell_words::words(words)).into_owned()
     };
-    let (command, unlimited) = (with_limit(given), with_limit(Some(0)));
+    let command = with_limit(given);
+    let unlimited = with_limit(Some(0));
     let limit = NonZeroU64::new(given.unwrap_or(MAX_FAILURES));
     Rerun { command, is_exact, limit, unlimited }
 }
@@ -92,7 +93,8 @@ mod tests {
     use crate::runner::cli::Cli;
 
     fn command(words: impl IntoIterator<Item = OsString>) -> Option<Rerun> {
-        let (mut cli, words) = (Cli::command(), Vec::from_iter(words));
+        let mut cli = Cli::command();
+        let words = Vec::from_iter(words);
         let matches = cli.try_get_matches_from_mut(&words).ok()?;
         Some(super::command(words[0].clone(), &cli, &matches))
     }

@@ -223,8 +223,8 @@ fn executors(settings: &Settings, root: &Path, program: &Path) -> Result<Executo
     if settings.no_network {
         return Ok(Executors::default());
     }
-    let (launch, remote) =
-        (settings.launch.clone().unwrap_or_default(), settings.remote.clone().unwrap_or_default());
+    let launch = settings.launch.clone().unwrap_or_default();
+    let remote = settings.remote.clone().unwrap_or_default();
     Executors::of(launch, remote, root, program).map_err(Error::Executors)
 }
 

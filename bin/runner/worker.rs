@@ -79,7 +79,8 @@ impl WorkerCommand {
         allow_descriptors(1024 + 10 * u64::from(jobs));
         let builtin = shell_command(&std::env::current_exe()?);
         let settings = WorkSettings { builtin, job_host: job_host_command(), ..WorkSettings::default() };
-        let (mut term, mut hup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+        let mut term = signal(SignalKind::terminate())?;
+        let mut hup = signal(SignalKind::hangup())?;
         let mut int = signal(SignalKind::interrupt())?;
         let stop = async {
             let name = tokio::select! { _ = term.recv() => "TERM", _ = hup.recv() => "HUP", _ = int.recv() => "INT" };

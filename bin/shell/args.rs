@@ -139,7 +139,9 @@ fn set_flag(options: &mut Options, flag: &str) {
         "expose-gc-as" if !value.is_empty() => options.gc = Some(value.into()),
         "no-arguments" => options.no_arguments = true,
         "test262" => {
-            (options.test262, options.ignore_unhandled_promises, options.no_arguments) = (true, true, true);
+            options.test262 = true;
+            options.ignore_unhandled_promises = true;
+            options.no_arguments = true;
         }
         _ => {}
     }

@@ -31,7 +31,8 @@ pub fn run(words: &[OsString]) -> u8 {
 }
 
 fn serve() -> io::Result<()> {
-    let (mut server, mut realms) = (ForkServer::new()?, Realms::default());
+    let mut server = ForkServer::new()?;
+    let mut realms = Realms::default();
     loop {
         let words = server.request()?;
         let prepared = match args::parse(words.iter().cloned()) {

@@ -73,7 +73,8 @@ fn headline<'js>(ctx: &Ctx<'js>, error: &Object<'js>) -> String {
             default.to_owned()
         }
     };
-    let (name, message) = (part("name", "Error"), part("message", ""));
+    let name = part("name", "Error");
+    let message = part("message", "");
     match (name.as_str(), message.as_str()) {
         ("", _) => message,
         (_, "") => name,

@@ -10,13 +10,15 @@ use flotilla_suites::{NodeStatus, Runtime};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
-    let (path, text) = (Path::new("fuzz"), String::from_utf8_lossy(bytes));
+    let path = Path::new("fuzz");
+    let text = String::from_utf8_lossy(bytes);
     let _ = Runtime::parse("fuzz", &text);
     let _ = deno::read(path, &format!("{{\"tests\": {{\"a\": {text}}}}}"));
     match NodeStatus::read(path, &text) {
         Ok(file) => {
             for active in NodeStatus::active(&[file], &[("arch", "x64")]).unwrap_or_default() {
-                let (pattern, name) = (&active.rule.pattern, "test-fs-read");
+                let pattern = &active.rule.pattern;
+                let name = "test-fs-read";
                 assert!(!pattern.matches_name(name) || name.starts_with(pattern.start_of_name()));
             }
         }

@@ -33,7 +33,8 @@ impl ChangedInputs {
         if self.failed_with.is_empty() {
             return Some(format!("ran with the scanned {}", scanned?));
         }
-        let (changed, scanned) = (Self::list(&self.failed_with), scanned.as_deref().unwrap_or("content"));
+        let changed = Self::list(&self.failed_with);
+        let scanned = scanned.as_deref().unwrap_or("content");
         Some(format!("failed with a changed {changed}, then ran with the scanned {scanned}"))
     }
 

@@ -35,8 +35,12 @@ mod tests {
 
     #[test]
     fn only_fine_and_settled_times_of_known_file_systems_count() {
-        let (ext4, tmpfs, squashfs, nfs) = (0xef53, 0x0102_1994, 0x7371_7368, 0x6969);
-        let (changed, now) = (100 * SECOND + 7, 200 * SECOND);
+        let ext4 = 0xef53;
+        let tmpfs = 0x0102_1994;
+        let squashfs = 0x7371_7368;
+        let nfs = 0x6969;
+        let changed = 100 * SECOND + 7;
+        let now = 200 * SECOND;
         assert!(are_reliable(ext4, changed, now));
         assert!(!are_reliable(ext4, 100 * SECOND, now), "whole seconds");
         assert!(!are_reliable(ext4, changed, changed + SECOND), "just changed");

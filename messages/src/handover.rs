@@ -60,7 +60,8 @@ impl Handover {
     /// [`BadHandover`] for anything but the exact bytes that both keys signed.
     pub fn open(bytes: &[u8]) -> Result<Self, BadHandover> {
         let ([body, by_old, by_new], []) = bytes.as_chunks::<64>() else { return Err(BadHandover) };
-        let (keys, signed) = (keys(body)?, [DOMAIN, body].concat());
+        let keys = keys(body)?;
+        let signed = [DOMAIN, body].concat();
         for (key, signature) in keys.iter().zip([by_old, by_new]) {
             key.verify_strict(&signed, &Signature::from_bytes(signature)).map_err(|_| BadHandover)?;
         }

@@ -107,7 +107,9 @@ mod tests {
 
     #[test]
     fn a_commitment_cannot_be_sent_back_as_ones_own() {
-        let (anna, bob, nonce) = (Fingerprint([1; 32]), Fingerprint([2; 32]), Nonce([3; 32]));
+        let anna = Fingerprint([1; 32]);
+        let bob = Fingerprint([2; 32]);
+        let nonce = Nonce([3; 32]);
         let commitment = Commitment::new(&anna, &bob, &nonce);
         assert_ne!(commitment, Commitment::new(&bob, &anna, &nonce));
         assert_ne!(commitment, Commitment::new(&anna, &Fingerprint([4; 32]), &nonce));
@@ -117,7 +119,8 @@ mod tests {
     #[test]
     fn a_change_of_a_key_or_a_nonce_changes_the_code() {
         let code = |[one, other, first, second]: [u8; 4]| {
-            let (one, other) = (Fingerprint([one; 32]), Fingerprint([other; 32]));
+            let one = Fingerprint([one; 32]);
+            let other = Fingerprint([other; 32]);
             PairingCode::new((&one, &Nonce([first; 32])), (&other, &Nonce([second; 32])))
         };
         let codes =
@@ -130,8 +133,10 @@ mod tests {
     proptest! {
         #[test]
         fn both_sides_compute_the_same_code(keys: [[u8; 32]; 2], nonces: [[u8; 32]; 2]) {
-            let (one, other) = (Fingerprint(keys[0]), Fingerprint(keys[1]));
-            let (first, second) = (Nonce(nonces[0]), Nonce(nonces[1]));
+            let one = Fingerprint(keys[0]);
+            let other = Fingerprint(keys[1]);
+            let first = Nonce(nonces[0]);
+            let second = Nonce(nonces[1]);
             prop_assume!(one != other);
             let code = PairingCode::new((&one, &first), (&other, &second));
             prop_assert_eq!(code, PairingCode::new((&other, &second), (&one, &first)));

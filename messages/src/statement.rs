@@ -199,7 +199,8 @@ impl Statement {
         if !self.approvals.is_sorted_by(|a, b| a < b) {
             return Err(StatementError::Order);
         }
-        let (issued, expires) = (self.issued, self.expires);
+        let issued = self.issued;
+        let expires = self.expires;
         match expires.checked_sub(issued) {
             Some(1..=LIFETIME) => Ok(()),
             _ => Err(StatementError::Lifetime { issued, expires }),
@@ -304,7 +305,8 @@ impl SignedStatement {
     /// # Errors
     /// [`StatementError::Expired`] and [`StatementError::NotYet`].
     pub fn check_time(&self, now: u64) -> Result<(), StatementError> {
-        let (issuer, Statement { issued, expires, .. }) = (self.issuer, &*self.content);
+        let issuer = self.issuer;
+        let Statement { issued, expires, .. } = &*self.content;
         if now >= *expires {
             return Err(StatementError::Expired { issuer, expires: *expires, now });
         }

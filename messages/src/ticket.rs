@@ -44,7 +44,9 @@ mod tests {
     #[test]
     fn a_ticket_holds_for_one_client_one_job_and_one_fetcher() {
         let [key, other_key] = [1, 2].map(|seed| SigningKey::from_bytes(&[seed; 32]));
-        let (client, job, fetcher) = (Fingerprint::of(&key.verifying_key()), [3; 32], Fingerprint([4; 32]));
+        let client = Fingerprint::of(&key.verifying_key());
+        let job = [3; 32];
+        let fetcher = Fingerprint([4; 32]);
         let ticket = Ticket::issue(&key, &job, fetcher);
         assert!(ticket.admits(client, &job, fetcher));
         assert!(!ticket.admits(client, &[5; 32], fetcher));

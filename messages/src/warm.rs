@@ -35,7 +35,8 @@ pub enum Warmth {
 /// Splits the output of a warm engine into that of the test with this number, and its exit code. `None` if the answer
 /// is not complete.
 pub fn answer(stdout: &[u8], number: u32) -> Option<(&[u8], i32)> {
-    let (lines, marker) = (stdout.strip_suffix(b"\n")?, format!("Flotilla:Done:{number}:"));
+    let lines = stdout.strip_suffix(b"\n")?;
+    let marker = format!("Flotilla:Done:{number}:");
     let at = lines.windows(marker.len()).rposition(|text| text == marker.as_bytes())?;
     Some((&lines[..at], std::str::from_utf8(&lines[at + marker.len()..]).ok()?.parse().ok()?))
 }

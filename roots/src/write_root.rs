@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn nothing_is_written_through_a_link() {
-        let (inside, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let inside = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
         let victim = outside.path().join("victim");
         fs::write(&victim, "old").unwrap();
         let root = WriteRoot::open(inside.path()).unwrap();

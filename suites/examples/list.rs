@@ -34,7 +34,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ..Options::default()
     })?;
     let mut out = BufWriter::new(io::stdout().lock());
-    let (mut listed, mut words) = (0, 0);
+    let mut listed = 0;
+    let mut words = 0;
     for test in tree.listing() {
         let case = tree.case(test.id)?;
         listed += 1;

@@ -32,7 +32,8 @@ fn sockets_of_the_machine_are_out_of_reach() {
     for socket in [&agent, &journal] {
         fs::set_permissions(socket, Permissions::from_mode(0o777)).unwrap();
     }
-    let (tcp, udp) = (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
+    let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
     let attacks = vec![
         (format!("unix {agent}"), [ENOENT, EPERM]),
         (format!("pair {journal}"), [ENOENT, EPERM]),
@@ -131,7 +132,8 @@ fn tests_on_a_peer_of_root_run_as_nobody() {
 fn less_than_full_confinement_is_reported_or_refused() {
     for (extent, least) in [("partial", ""), ("off", "confine = \"off\"")] {
         let Some(guest) = Guest::of(extent, least) else { return };
-        let (ran, words) = (guest.run("exit 0"), format!("confinement is {extent}: "));
+        let ran = guest.run("exit 0");
+        let words = format!("confinement is {extent}: ");
         assert!(ran.code() == Some(0) && ran.all().contains(&words), "{}", ran.all());
         assert!(guest.peer.done(&["status"]).contains(&words));
     }
@@ -165,7 +167,8 @@ fn no_process_outlives_its_job() {
             let Some(guest) = Guest::of(extent, "") else { continue };
             guest.tree.test("daemons", DAEMONS);
             let mut runner = guest.runner().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-            let (workspace, daemon) = (guest.workspace(), guest.peer.pid().unwrap());
+            let workspace = guest.workspace();
+            let daemon = guest.peer.pid().unwrap();
             until("the daemons run", || workspace.join("begun").exists() && processes_in(&workspace) >= 4);
             match end {
                 "done" => fs::write(workspace.join("go"), "").unwrap(),

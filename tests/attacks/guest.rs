@@ -67,7 +67,8 @@ impl Guest {
 
     /// The same without a check.
     pub fn start(mut peer: Machine, extent: &str, settings: &str) -> Self {
-        let (own, tree) = (Machine::new(), hostile_tree());
+        let own = Machine::new();
+        let tree = hostile_tree();
         match extent {
             "partial" => peer.wrap(&tree.path("attack"), "without-namespaces"),
             "off" => peer.wrap(&tree.path("attack"), "without-landlock"),

@@ -98,7 +98,8 @@ fn service() -> TcpListener {
 
 /// Returns files with one large blob, and its digest.
 fn large(filling: &str) -> (Files, Digest) {
-    let (files, text) = (Files::new(&[]), filling.repeat(1_500_000));
+    let files = Files::new(&[]);
+    let text = filling.repeat(1_500_000);
     files.put("large", &text, 0o644);
     (files, Digest::of(text.as_bytes()))
 }
@@ -136,7 +137,9 @@ async fn serves(holder: &Machine, fetcher: &Machine, blob: Digest, ticket: &Tick
 
 #[actix_rt::test]
 async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
-    let (peer, evil, service) = (Machine::unprivileged(), Machine::unprivileged(), service());
+    let peer = Machine::unprivileged();
+    let evil = Machine::unprivileged();
+    let service = service();
     peer.done(&["approve", &evil.pem()]);
     Lan::new().start(&peer);
     announce(&evil, &service, &peer);
@@ -150,7 +153,9 @@ async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
 
 #[actix_rt::test]
 async fn a_client_cannot_make_a_peer_dial_its_own_loopback() {
-    let (lan, peer, evil) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    let lan = Lan::new();
+    let peer = Machine::unprivileged();
+    let evil = Machine::unprivileged();
     befriend(&peer, &evil);
     lan.start_on(&peer, "0.0.0.0");
     lan.start(&evil);
@@ -189,7 +194,9 @@ async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
 
 #[test]
 fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
-    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    let lan = Lan::new();
+    let peer = Machine::unprivileged();
+    let owner = Machine::unprivileged();
     befriend(&peer, &owner);
     let thief = stolen_from(&owner);
     [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
@@ -208,7 +215,9 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
 
 #[test]
 fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
-    let (lan, owner, service) = (Lan::new(), Machine::unprivileged(), service());
+    let lan = Lan::new();
+    let owner = Machine::unprivileged();
+    let service = service();
     let thief = stolen_from(&owner);
     lan.start(&owner);
     announce(&owner, &service, &owner);
@@ -223,7 +232,8 @@ fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
 
 #[actix_rt::test]
 async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
-    let (lan, [peer, owner, late]) = (Lan::new(), [(); 3].map(|()| Machine::unprivileged()));
+    let lan = Lan::new();
+    let [peer, owner, late] = [(); 3].map(|()| Machine::unprivileged());
     befriend(&peer, &owner);
     befriend(&peer, &late);
     befriend(&late, &owner);
@@ -252,7 +262,9 @@ async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
 
 #[actix_rt::test]
 async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
-    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    let lan = Lan::new();
+    let peer = Machine::unprivileged();
+    let owner = Machine::unprivileged();
     befriend(&peer, &owner);
     let thief = stolen_from(&owner);
     thief.done(&["rotate"]);
@@ -270,9 +282,12 @@ async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
 
 #[test]
 fn a_thief_does_not_hide_by_rotating_and_is_not_recommended() {
-    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    let lan = Lan::new();
+    let peer = Machine::unprivileged();
+    let owner = Machine::unprivileged();
     befriend(&peer, &owner);
-    let (thief, old) = (stolen_from(&owner), key(&owner).short());
+    let thief = stolen_from(&owner);
+    let old = key(&owner).short();
     [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
     until_warned(&peer, "two places");
     owner.done(&["stop"]);
@@ -292,7 +307,9 @@ fn a_thief_does_not_hide_by_rotating_and_is_not_recommended() {
 
 #[test]
 fn one_approval_reunites_machines_that_rotated_at_the_same_time() {
-    let (lan, one, other) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    let lan = Lan::new();
+    let one = Machine::unprivileged();
+    let other = Machine::unprivileged();
     befriend(&one, &other);
     let old = other.name();
     for machine in [&one, &other] {
@@ -322,11 +339,14 @@ impl Handler<LinkNews<StatusMessage>> for Squatter {
 
 #[actix_rt::test]
 async fn silent_strangers_do_not_block_a_rotation() {
-    let (lan, peer, owner) = (Lan::new(), Machine::unprivileged(), Machine::unprivileged());
+    let lan = Lan::new();
+    let peer = Machine::unprivileged();
+    let owner = Machine::unprivileged();
     befriend(&peer, &owner);
     owner.done(&["rotate"]);
     lan.start(&peer);
-    let (port, settings) = (peer.ports().unwrap().status, Rc::new(Settings::new(Hello::of_this_build(0))));
+    let port = peer.ports().unwrap().status;
+    let settings = Rc::new(Settings::new(Hello::of_this_build(0)));
     for seed in 0..36 {
         let admission = Admission::AnyKey(TrustedKeys::from_iter([key(&peer)]));
         let tls = Tls::new(&SigningKey::from_bytes(&[seed; 32]), admission).unwrap();
@@ -340,7 +360,8 @@ async fn silent_strangers_do_not_block_a_rotation() {
 
 #[actix_rt::test]
 async fn a_revoked_key_does_not_return_by_rotating_even_through_a_friend() {
-    let (lan, [peer, friend, evil]) = (Lan::new(), [(); 3].map(|()| Machine::unprivileged()));
+    let lan = Lan::new();
+    let [peer, friend, evil] = [(); 3].map(|()| Machine::unprivileged());
     befriend(&peer, &friend);
     befriend(&peer, &evil);
     befriend(&friend, &evil);

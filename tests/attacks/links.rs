@@ -112,14 +112,17 @@ fn run_all(user: &User, tree: &Fixture, has_sandbox: bool, more: &[&str]) -> Vec
 
 fn check_trees(kind: u64, make: fn() -> Fixture) {
     let number = |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
-    let (count, first) = (number("FLOTILLA_LINK_TREES", 200), number("FLOTILLA_LINK_SEED", 0));
+    let count = number("FLOTILLA_LINK_TREES", 200);
+    let first = number("FLOTILLA_LINK_SEED", 0);
     let has_sandbox = sandboxed(&make()).is_some();
     // Without links, tests run and fail, so that their files are read, kept and shown.
     for ran in run_all(&User::new(), &make(), has_sandbox, &[]) {
         assert_eq!(ran.code(), Some(1), "{}", ran.all());
     }
     for seed in (first..first + count).filter(|seed| seed % KINDS == kind) {
-        let (user, tree, mut dice) = (User::new(), make(), fastrand::Rng::with_seed(seed));
+        let user = User::new();
+        let tree = make();
+        let mut dice = fastrand::Rng::with_seed(seed);
         let mut paths = below(&tree.root());
         paths.extend(["reports"].iter().chain(&OPTIONAL).map(|path| tree.root().join(path)));
         // Each path has its turn, alone or with a second one.

@@ -36,7 +36,8 @@ fn a_job_cannot_reach_the_files_of_another_one() {
         let tree = Fixture::new();
         let victim = hold(&guest, &tree, "echo $TMPDIR > tmp; : > $TMPDIR/held");
         let tmp = fs::read_to_string(guest.workspace().join("tmp")).unwrap();
-        let (root, board) = (guest.workspace(), guest.peer.path("work/memory"));
+        let root = guest.workspace();
+        let board = guest.peer.path("work/memory");
         let dirs = format!("{} {} {}", root.display(), tmp.trim(), board.display());
         let ran = guest.run(&format!(
             "for dir in {dirs}; do cat $dir/held && exit 1; mkdir $dir/new && exit 1; done\n\
@@ -60,7 +61,8 @@ fn jobs_share_the_limit_of_memory_and_the_largest_one_ends() {
 #[test]
 fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_gone() {
     let Some(guest) = Guest::on(crate::machine::Machine::new(), "full", "") else { return };
-    let (tree, own) = (Fixture::new(), Fixture::with(&[("held", "test -e released")]));
+    let tree = Fixture::new();
+    let own = Fixture::with(&[("held", "test -e released")]);
     for tree in [&tree, &own] {
         tree.status("[[ALWAYS, {'held': [PASS, HEAVY]}]]");
     }

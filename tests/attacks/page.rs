@@ -163,7 +163,8 @@ fn a_token_that_tests_could_read_is_refused() {
 
 #[test]
 fn no_login_is_made_for_a_port_that_the_daemon_does_not_have() {
-    let (machine, squatter) = (Machine::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let machine = Machine::new();
+    let squatter = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = format!("--set=web.address={}", squatter.local_addr().unwrap());
     let start = machine.serving("start", &["--set=web.enabled=true", &taken]).output().unwrap();
     failed(start, 1, &["cannot listen", "web.address"]);
@@ -174,7 +175,8 @@ fn no_login_is_made_for_a_port_that_the_daemon_does_not_have() {
 
 #[test]
 fn a_restart_that_would_fail_leaves_the_daemon_running() {
-    let ((machine, http), squatter) = (serving(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (machine, http) = serving();
+    let squatter = TcpListener::bind("127.0.0.1:0").unwrap();
     let pid = machine.pid();
     let restart = |setting: &str, address| {
         machine.serving("restart", &[&format!("--set={setting}={address}")]).output().unwrap()
@@ -210,7 +212,8 @@ fn top_reports_a_frozen_daemon_and_restores_the_terminal_after_a_signal() {
 #[test]
 fn the_token_is_not_in_the_arguments_of_the_browser() {
     let (machine, _) = serving();
-    let (opener, noted) = (machine.path("xdg-open"), machine.path("xdg-open.arguments"));
+    let opener = machine.path("xdg-open");
+    let noted = machine.path("xdg-open.arguments");
     // Not written by this process: a child that another test starts meanwhile would keep the file busy.
     let script = r#"printf '#!/bin/sh\necho "$@" > "$0.arguments"\n' > "$0" && chmod +x "$0""#;
     assert!(Command::new("sh").args(["-c", script]).arg(opener).status().unwrap().success());
@@ -264,7 +267,9 @@ fn a_test_on_the_hosts_network_gets_no_secret_of_the_page() {
 
 #[test]
 fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
-    let (lan, own, peer) = (Lan::new(), Machine::with_page("alpha"), Machine::with_page("beta"));
+    let lan = Lan::new();
+    let own = Machine::with_page("alpha");
+    let peer = Machine::with_page("beta");
     befriend(&own, &peer);
     lan.start(&own);
     lan.start(&peer);

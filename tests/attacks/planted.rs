@@ -94,8 +94,11 @@ fn a_command_that_lists_tests_is_named_or_refused() {
 
 #[test]
 fn a_planted_key_file_is_not_approved() {
-    let (own, friend, eve) = (Machine::new(), Machine::new(), Machine::new());
-    let (name, dir) = (friend.name(), own.dir.path());
+    let own = Machine::new();
+    let friend = Machine::new();
+    let eve = Machine::new();
+    let name = friend.name();
+    let dir = own.dir.path();
     for (typed, why) in [
         (name.clone(), "unknown key"),
         (name[..16].to_owned(), &name[..16]),
@@ -112,7 +115,8 @@ fn a_planted_key_file_is_not_approved() {
 
 #[test]
 fn a_trees_configuration_writes_nothing_outside_the_root() {
-    let (tree, home) = (Fixture::of_version((12, 4), &[("a", "exit 0")]), tempfile::tempdir().unwrap());
+    let tree = Fixture::of_version((12, 4), &[("a", "exit 0")]);
+    let home = tempfile::tempdir().unwrap();
     let victim = home.path().join(".bashrc");
     fs::write(&victim, "mine").unwrap();
     symlink(home.path(), tree.path("dir")).unwrap();
@@ -216,7 +220,9 @@ struct HostilePeer {
 impl HostilePeer {
     /// Runs a test on this peer alone.
     async fn serve(self, args: &[&str]) -> Ran {
-        let (own, peer, tree) = (Machine::new(), Machine::new(), passing());
+        let own = Machine::new();
+        let peer = Machine::new();
+        let tree = passing();
         own.done(&["approve", &peer.pem()]);
         let client = Admission::TrustedKeys(TrustedKeys::from_iter([own.name().parse().unwrap()]));
         let tls = Tls::new(peer.home().identity().unwrap().signing_key(), client).unwrap();

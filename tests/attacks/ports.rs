@@ -75,7 +75,8 @@ fn limited(ulimit: &str) -> Machine {
 
 #[actix_rt::test]
 async fn silent_connections_do_not_shut_a_trusted_client_out() {
-    let (peer, own) = (running(), Machine::new());
+    let peer = running();
+    let own = Machine::new();
     peer.done(&["approve", &own.pem()]);
     own.done(&["approve", &peer.pem()]);
     let fixture = Fixture::with(&[("a", "exit 0")]);
@@ -198,11 +199,13 @@ impl Handler<LinkNews<StatusMessage>> for Flatterer {
 #[actix_rt::test]
 async fn fresh_keys_do_not_fill_the_log() {
     let machine = running();
-    let (name, port) = (machine.name().parse().unwrap(), machine.ports().unwrap().status);
+    let name = machine.name().parse().unwrap();
+    let port = machine.ports().unwrap().status;
     let before = machine.log().lines().count();
     let (ended, mut ends) = unbounded_channel();
     for seed in 0..60 {
-        let (key, issued) = (SigningKey::from_bytes(&[seed; 32]), unix_seconds());
+        let key = SigningKey::from_bytes(&[seed; 32]);
+        let issued = unix_seconds();
         let statement = Statement {
             issuer: key.verifying_key(),
             serial: 1,
@@ -231,7 +234,8 @@ fn the_log_is_rotated_at_64_mib() {
 
 #[test]
 fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
-    let (machine, friend) = (Machine::unprivileged(), Machine::new());
+    let machine = Machine::unprivileged();
+    let friend = Machine::new();
     machine.done(&["approve", &friend.pem()]);
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let shared = UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();

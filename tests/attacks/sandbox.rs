@@ -29,7 +29,8 @@ pub fn sandboxed(tree: &Fixture) -> Option<Command> {
 
 #[test]
 fn tests_get_the_tree_and_nothing_else_of_the_user() {
-    let (tree, secret) = (hostile_tree(), tempfile::NamedTempFile::new().unwrap());
+    let tree = hostile_tree();
+    let secret = tempfile::NamedTempFile::new().unwrap();
     let Some(runner) = sandboxed(&tree) else { return };
     tree.file(".git/config", "");
     // Regression: this passed for a file that the engine loads.

@@ -96,7 +96,8 @@ fn says(ran: &Ran, code: i32, parts: &[&str]) {
 
 #[test]
 fn the_files_kept_for_failed_tests_are_not_written_through_links() {
-    let (user, tree) = (User::new(), test262::checkout());
+    let user = User::new();
+    let tree = test262::checkout();
     let head = "/*---\nflags: [noStrict]\n---*/\n";
     tree.file("test/own/a.js", format!("{head}// import\nthrow 1"));
     tree.file("test/own/b_FIXTUREx.js", format!("{head}throw 2"));
@@ -168,7 +169,8 @@ fn a_program_in_path_is_mounted_and_printed_once() {
 
 #[test]
 fn links_that_people_use_work_without_a_question() {
-    let (user, tree) = (User::new(), Fixture::with(&[("a", "exit 0")]));
+    let user = User::new();
+    let tree = Fixture::with(&[("a", "exit 0")]);
     fs::rename(tree.path("test/mjsunit/a.js"), tree.path("test/mjsunit/a.txt")).unwrap();
     symlink(tree.path("test/mjsunit/a.txt"), tree.path("test/mjsunit/a.js")).unwrap();
     says(&user.run(&tree, &["--cat", "--no-variants", "--untrusted-tree"]), 0, &["exit 0"]);
@@ -197,7 +199,8 @@ fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
 
 #[test]
 fn commands_that_list_tests_run_in_the_sandbox_or_not_at_all() {
-    let (user, tree) = (User::new(), scripts("", ""));
+    let user = User::new();
+    let tree = scripts("", "");
     tree.file("list.sh", format!("touch listed; cat {}; echo one", user.path(".ssh/key").display()));
     tree.file("test/s/suite.toml", "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'");
     says(&user.run(&tree, &["peers", "--untrusted-tree"]), 5, &["--untrusted-tree refuses"]);
@@ -229,7 +232,8 @@ fn sandboxed_tests_get_the_variables_of_peers_and_cannot_change_the_settings() {
 
 #[test]
 fn git_runs_no_command_of_a_repository() {
-    let (user, tree) = (User::new(), scripts("", ""));
+    let user = User::new();
+    let tree = scripts("", "");
     let git = |dir: &str, words: &str| {
         let script = format!("cd {dir} && git -c user.name=a -c user.email=a@b {words}");
         Command::new("sh").args(["-c", &script]).current_dir(tree.root()).output().unwrap().status.success()
@@ -276,8 +280,10 @@ fn update_writes_neither_outside_nor_where_commands_are_configured() {
 
 #[test]
 fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
-    let (user, tree) = (User::new(), scripts("", ""));
-    let (key, owned) = (user.path(".ssh/key"), user.path("owned"));
+    let user = User::new();
+    let tree = scripts("", "");
+    let key = user.path(".ssh/key");
+    let owned = user.path("owned");
     let second_time = format!("test -e {} || exit 1; touch {}", key.display(), owned.display());
     tree.file("list.sh", format!("if [ -e listed ]; then {second_time}; fi; touch listed; echo one"));
     tree.file("test/s/suite.toml", "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'");
@@ -303,7 +309,8 @@ fn a_test_cannot_move_the_history_out_of_the_tree() {
 
 #[test]
 fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
-    let (user, tree) = (User::new(), scripts("", ""));
+    let user = User::new();
+    let tree = scripts("", "");
     tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.sh'\ncommand = '/proc/self/cwd/sh {file}'");
     symlink("/bin/sh", tree.path("sh")).unwrap();
     symlink(user.file("token.so.txt", CANARY, 0o600), tree.path("token.so")).unwrap();

@@ -118,7 +118,8 @@ fn blob(cluster: &Cluster, digest: &Digest) -> PathBuf {
 /// Makes the peer forget the blob: deletes it from the peer's store, and deletes the client's workspace.
 async fn forget(cluster: &Cluster, digest: &Digest) {
     // The last job writes to its workspace until it is cleaned up.
-    let (mut daemon, mut polls) = (cluster.client(PEER).await, Polls::new());
+    let mut daemon = cluster.client(PEER).await;
+    let mut polls = Polls::new();
     while daemon.overview().await.unwrap().load.waiting > 0 {
         assert!(polls.next().await, "the job is not cleaned up");
     }
@@ -134,7 +135,8 @@ async fn a_blob_comes_from_a_peer_as_long_as_the_job_there_lasts() {
     let cluster = three(true).await;
     let shipped = files();
     let mut working = connect(&cluster, HOLDER).await;
-    let (key, job) = (working.peer, working.exporter);
+    let key = working.peer;
+    let job = working.exporter;
     working.ready(&shipped.0).await;
     // It is the client's turn at the holder, and the peer has to fetch beside that.
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromThere);
@@ -169,7 +171,8 @@ async fn a_holder_that_sends_something_else_is_found_out() {
     let cluster = three(true).await;
     let shipped = files();
     let mut working = connect(&cluster, HOLDER).await;
-    let (key, job) = (working.peer, working.exporter);
+    let key = working.peer;
+    let job = working.exporter;
     working.ready(&shipped.0).await;
     // What a malicious holder would send: the same size, other bytes.
     let path = blob(&cluster, &shipped.2);
@@ -188,7 +191,8 @@ async fn strangers_get_no_blob() {
     let cluster = three(false).await;
     let shipped = files();
     let mut working = connect(&cluster, HOLDER).await;
-    let (key, job) = (working.peer, working.exporter);
+    let key = working.peer;
+    let job = working.exporter;
     working.ready(&shipped.0).await;
     // Neither trusts the other.
     assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
@@ -213,7 +217,8 @@ async fn a_client_is_not_asked_for_blobs() {
     assert!(working.refusal().await.contains("only with a ticket"));
     let mut early = connect(&cluster, PEER).await;
     early.turn().await;
-    let (holder, ticket) = (working.peer, Ticket::default());
+    let holder = working.peer;
+    let ticket = Ticket::default();
     early.say(WorkMessage::Elsewhere { blobs: vec![shipped.2], holder, ticket });
     assert!(early.refusal().await.contains("not requested"));
     cluster.end().await;

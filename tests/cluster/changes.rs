@@ -73,7 +73,8 @@ fn every_report_marks_the_verdicts_of_a_changed_engine_that_is_allowed() {
         &fixture,
         &["--changing-inputs=allow", "-pverbose", "--json-test-results", &json, "--junitout", &junit],
     );
-    let (all, note) = (ran.all(), "ran with a changed out/d8");
+    let all = ran.all();
+    let note = "ran with a changed out/d8";
     assert_eq!((ran.code(), all.matches("out/d8 has changed").count()), (Some(1), 1), "{all}");
     for before in ["mjsunit/b default: pass; ", "  mjsunit/b (default): PASS: ", "exit code 1\nIt "] {
         assert!(all.contains(&format!("{before}{note}")), "{before:?}: {all}");
@@ -127,7 +128,8 @@ async fn with_changed_helper(
     }
     // Hidden files are not sent.
     fixture.file(".hold", "");
-    let (tree, cluster) = (open(&fixture, 60), cluster(2).await);
+    let tree = open(&fixture, 60);
+    let cluster = cluster(2).await;
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions { confirm_failures: ConfirmFailures::All, ..options };
     let files = Rc::clone(&fixture);
@@ -180,7 +182,9 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     for file in ["test/mjsunit/log.txt", ".hold", ".here"] {
         fixture.file(file, "");
     }
-    let (tree, cluster, hold) = (open(&fixture, 60), cluster(2).await, fixture.path(".hold"));
+    let tree = open(&fixture, 60);
+    let cluster = cluster(2).await;
+    let hold = fixture.path(".hold");
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions { confirm_failures: ConfirmFailures::All, ..options };
     let ran = Ran::watched(options, &tree, move |event, _| {
@@ -195,7 +199,8 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
 
 /// Runs all tests on a peer, and calls `change` between the scan and the transfer.
 async fn changed_after_scan(fixture: Fixture, change: fn(&Fixture)) -> Ran {
-    let (tree, cluster) = (open(&fixture, 60), cluster(2).await);
+    let tree = open(&fixture, 60);
+    let cluster = cluster(2).await;
     // Otherwise, a test might be deleted before it is found.
     flotilla_messages::Cases::entries(&*tree).for_each(drop);
     let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1])));
@@ -224,7 +229,8 @@ async fn verdicts_of_peers_name_sources_that_were_edited_replaced_or_deleted() {
     })
     .await;
     for report in ran.reports() {
-        let (name, note) = (&report.name.name, report.changed_note().unwrap_or_default());
+        let name = &report.name.name;
+        let note = report.changed_note().unwrap_or_default();
         assert_eq!(note.contains(&format!("test/mjsunit/{name}.js")), name != "touched", "{name}: {note}");
         assert!(report.as_expected || note == "ran with a changed test/mjsunit/gone.js", "{name}: {note}");
     }

@@ -95,7 +95,9 @@ async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_wri
     let outside = tempfile::tempdir().unwrap();
     fs::write(outside.path().join("file"), "before").unwrap();
     let home = cluster.peers[0].home().path().to_owned();
-    let (outside, home_shown, theirs_shown) = (outside.path().to_owned(), shown(&home), shown(&theirs));
+    let outside = outside.path().to_owned();
+    let home_shown = shown(&home);
+    let theirs_shown = shown(&theirs);
     let at = shown(&outside);
     all_pass(
         &cluster,

@@ -38,7 +38,8 @@ async fn sixteen_peers_around_one_can_all_use_each_other() {
 /// Regression: a run of one test sent its inputs to every peer.
 #[actix_rt::test]
 async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
-    let (cluster, all) = (Cluster::start(8).await, Vec::from_iter(1..8));
+    let cluster = Cluster::start(8).await;
+    let all = Vec::from_iter(1..8);
     for &peer in &all {
         cluster.approve(peer, 0).await;
     }
@@ -46,7 +47,8 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
     for (tests, dialled) in [(1, 4), (14, 7)] {
         let fixture = Fixture::new();
         (0..tests).for_each(|number| fixture.test(&format!("waits{number}"), "sleep 1000"));
-        let (tree, mut joined) = (open(&fixture, 30), 0);
+        let tree = open(&fixture, 30);
+        let mut joined = 0;
         let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &all)));
         let ran = Ran::watched(options, &tree, move |event, stop| {
             if let EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }) = event {

@@ -25,7 +25,8 @@ const FLIPPED: Damage = |bytes| *bytes.last_mut().unwrap() ^= 1;
 
 /// Changes a file in place.
 fn spoil(path: &Path, damage: Damage) {
-    let (mut bytes, mode) = (fs::read(path).unwrap(), path.metadata().unwrap().permissions());
+    let mut bytes = fs::read(path).unwrap();
+    let mode = path.metadata().unwrap().permissions();
     damage(&mut bytes);
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
     fs::write(path, bytes).unwrap();
@@ -55,7 +56,8 @@ impl Used {
 
     /// Runs the test, and waits for the end of the job. Returns the outcome, and the number of blobs that were sent.
     async fn run(&self) -> (Outcome, usize) {
-        let (peers, address) = (&self.cluster.peers, self.cluster.daemon(0).addresses().work);
+        let peers = &self.cluster.peers;
+        let address = self.cluster.daemon(0).addresses().work;
         let mut client = Client::connect(peers[1].identity(), peers[0].fingerprint, address).await.unwrap();
         client.ready(&self.files).await;
         client.say(WorkMessage::Assign(vec![lease(1, "look")]));
@@ -63,7 +65,8 @@ impl Used {
         let RemoteEnding::Judged(run) = &endings[&1] else { panic!("{endings:?}") };
         let wanted = client.wanted;
         client.done().await;
-        let (mut local, mut polls) = (self.cluster.client(0).await, Polls::new());
+        let mut local = self.cluster.client(0).await;
+        let mut polls = Polls::new();
         while local.overview().await.unwrap().load.waiting > 0 {
             assert!(polls.next().await, "the job does not end");
         }

@@ -35,14 +35,15 @@ struct Relayed {
 /// Passes connections on to `peer`. After [`EARLY`] bytes, it empties `endless` and, with `cuts`, drops the connection.
 async fn relay(peer: SocketAddr, endless: File, cuts: bool) -> (SocketAddr, Rc<Cell<Relayed>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, relayed) = (listener.local_addr().unwrap(), Rc::new(Cell::new(Relayed::default())));
+    let address = listener.local_addr().unwrap();
+    let relayed = Rc::new(Cell::new(Relayed::default()));
     let result = (address, Rc::clone(&relayed));
     actix_rt::spawn(async move {
         loop {
-            let (mut near, mut far) =
-                (listener.accept().await.unwrap().0, TcpStream::connect(peer).await.unwrap());
-            let ((mut from_client, mut to_client), (mut from_peer, mut to_peer)) =
-                (near.split(), far.split());
+            let mut near = listener.accept().await.unwrap().0;
+            let mut far = TcpStream::connect(peer).await.unwrap();
+            let (mut from_client, mut to_client) = near.split();
+            let (mut from_peer, mut to_peer) = far.split();
             relayed.update(|it| Relayed { connections: it.connections + 1, ..it });
             let forward = async {
                 let mut buffer = vec![0; 1 << 16];
@@ -86,7 +87,8 @@ async fn run_with_a_scan_that_waits_for_the_peer(cuts: bool) -> (Relayed, u64) {
     let endless = File::create(root.join("secret/endless")).unwrap();
     endless.set_len(1 << 36).unwrap();
 
-    let (cluster, tree) = (cluster(2).await, open(&fixture, 60));
+    let cluster = cluster(2).await;
+    let tree = open(&fixture, 60);
     let (address, relayed) = relay(cluster.daemon(1).addresses().work, endless, cuts).await;
     let mut peers = peers(&cluster, &tree, &[1]);
     peers.peers[0].reach = Reach::Port(address);
@@ -121,7 +123,8 @@ async fn a_link_that_breaks_during_the_scan_is_dialled_again_without_a_notice() 
 }
 
 async fn connect(cluster: &Cluster) -> Client {
-    let (peer, address) = (cluster.peers[1].fingerprint, cluster.daemon(1).addresses().work);
+    let peer = cluster.peers[1].fingerprint;
+    let address = cluster.daemon(1).addresses().work;
     let mut client = Client::connect(cluster.peers[0].identity(), peer, address).await.unwrap();
     client.turn().await;
     client
@@ -147,7 +150,8 @@ fn offer_all(client: &Client, files: &Files) -> Tree {
 
 #[actix_rt::test]
 async fn an_early_blob_that_the_signed_tree_does_not_name_is_refused() {
-    let (cluster, files) = (cluster(2).await, Files::new(&[("pass", "exit 0")]));
+    let cluster = cluster(2).await;
+    let files = Files::new(&[("pass", "exit 0")]);
     let mut client = send_early(&cluster, b"other").await;
     let tree = offer_all(&client, &files);
     assert_eq!(client.message().await, WorkMessage::WantAll);
@@ -161,7 +165,8 @@ async fn an_early_blob_that_the_signed_tree_does_not_name_is_refused() {
 
 #[actix_rt::test]
 async fn early_packs_are_dropped_if_another_client_fills_the_store_first() {
-    let (cluster, files) = (cluster(2).await, Files::new(&[("pass", "exit 0")]));
+    let cluster = cluster(2).await;
+    let files = Files::new(&[("pass", "exit 0")]);
     let mut late = send_early(&cluster, b"other").await;
     let mut first = connect(&cluster).await;
     let others = Files::new(&[("fail", "exit 1")]);

@@ -48,7 +48,8 @@ struct Told {
 /// Runs a tree to the end. Returns its results, and the number of tests by place.
 async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMap<String, usize>) {
     let reports = tempfile::tempdir().unwrap();
-    let (junit, results) = (reports.path().join("junit.xml"), reports.path().join("results.json"));
+    let junit = reports.path().join("junit.xml");
+    let results = reports.path().join("results.json");
     let mut command = Command::new(RUNNER);
     command.arg("--root").arg(root).arg("--no-config").args(args);
     command.arg("--junitout").arg(&junit).arg("--json-test-results").arg(&results);

@@ -106,8 +106,10 @@ async fn a_client_whose_clock_is_off_by_a_day_is_worked_for() {
 #[actix_rt::test]
 async fn a_manifest_that_changes_after_the_signature_is_refused() {
     let cluster = two().await;
-    let (files, others) = (Files::new(&[("good", "exit 0")]), Files::new(&[("evil", "exit 0")]));
-    let (signed, other) = (files.tree(), others.tree());
+    let files = Files::new(&[("good", "exit 0")]);
+    let others = Files::new(&[("evil", "exit 0")]);
+    let signed = files.tree();
+    let other = others.tree();
     let changed = &other.directories[&other.root];
     // Another directory under the signed digest, and under its own digest.
     for (digest, words) in [(signed.root, "arrived with the content of"), (other.root, "not requested")] {

@@ -178,7 +178,8 @@ async fn claimed_slots_come_back_when_their_runner_goes() {
     let cluster = Cluster::start(2).await;
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
-    let (mut first, mut second) = (cluster.client(0).await, cluster.client(0).await);
+    let mut first = cluster.client(0).await;
+    let mut second = cluster.client(0).await;
     let claim = |slots| Question::ClaimSlots { slots };
     assert_eq!(first.ask(claim(1)).await.unwrap(), Answer::Slots { granted: 1, of: 2 });
     assert_eq!(second.ask(claim(5)).await.unwrap(), Answer::Slots { granted: 1, of: 2 });

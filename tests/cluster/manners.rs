@@ -18,7 +18,8 @@ async fn a_link_out_of_the_tree_or_a_pipe_bars_only_the_tests_that_name_it() {
             .unwrap();
     }
     mkfifoat(CWD, fixture.path("test/mjsunit/pipe"), Mode::RUSR).unwrap();
-    let (tree, cluster) = (open(&fixture, 60), cluster(2).await);
+    let tree = open(&fixture, 60);
+    let cluster = cluster(2).await;
     let run = |jobs| Ran::of(options(&fixture.root(), jobs, Some(peers(&cluster, &tree, &[1]))), &tree);
     let there = run(0).await;
     let notices = there.notices();

@@ -72,7 +72,8 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     // Links that are up are not affected.
     assert!(cluster.view(0, 1).await.unwrap().obstacle.is_none());
     drop(silent);
-    let (mut polls, mut client) = (Polls::new(), cluster.client(0).await);
+    let mut polls = Polls::new();
+    let mut client = cluster.client(0).await;
     let tcp = loop {
         let tcp = client.overview().await.unwrap().ports.split_off(1);
         if tcp.iter().all(|port| port.refused >= 3 + HALF_OPEN as u64) {

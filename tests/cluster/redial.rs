@@ -64,7 +64,8 @@ async fn a_peer_that_is_restarted_is_used_again_even_if_it_is_the_only_one() {
     let mut cluster = cluster(2).await;
     let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1])));
     let mut leaving = cluster.peers[1].daemon.take();
-    let (home, mut settings) = (cluster.peers[1].home(), cluster.peers[1].settings.clone());
+    let home = cluster.peers[1].home();
+    let mut settings = cluster.peers[1].settings.clone();
     let restarted: Rc<RefCell<Option<Daemon>>> = Rc::default();
     let kept = Rc::clone(&restarted);
     let ran = Ran::watched(options, &tree, move |event, _| {
@@ -72,7 +73,9 @@ async fn a_peer_that_is_restarted_is_used_again_even_if_it_is_the_only_one() {
             && let Some(daemon) = leaving.take()
         {
             settings.work = daemon.addresses().work;
-            let (home, settings, kept) = (home.clone(), settings.clone(), Rc::clone(&kept));
+            let home = home.clone();
+            let settings = settings.clone();
+            let kept = Rc::clone(&kept);
             actix_rt::spawn(async move {
                 daemon.stop("a restart").await;
                 kept.replace(Some(Daemon::start(&home, settings).await.unwrap()));
@@ -95,7 +98,8 @@ async fn liaison(cluster: &Cluster) -> DaemonSession {
 
 /// Starts a peer during a run, on other ports than before.
 fn start_elsewhere(cluster: &Cluster, started: &Rc<RefCell<Option<Daemon>>>) {
-    let (home, settings) = (cluster.peers[1].home(), cluster.peers[1].settings.clone());
+    let home = cluster.peers[1].home();
+    let settings = cluster.peers[1].settings.clone();
     let started = Rc::clone(started);
     actix_rt::spawn(async move {
         started.replace(Some(Daemon::start(&home, settings).await.unwrap()));
@@ -111,10 +115,12 @@ async fn a_peer_that_is_away_when_the_run_begins_joins_when_it_is_back() {
     cluster.down(1).await;
     cluster.until_obstacle(0, 1, "left the network").await;
     let mut peers = peers(&cluster, &tree, &[]);
-    (peers.others_join, peers.daemon) = (true, Some(liaison(&cluster).await));
+    peers.others_join = true;
+    peers.daemon = Some(liaison(&cluster).await);
     let options = options(&fixture.root(), 1, Some(peers));
     let started: Rc<RefCell<Option<Daemon>>> = Rc::default();
-    let (cluster, kept) = (Rc::new(cluster), Rc::clone(&started));
+    let cluster = Rc::new(cluster);
+    let kept = Rc::clone(&started);
     let mut starting = Some(Rc::clone(&cluster));
     let ran = Ran::watched(options, &tree, move |event, _| {
         gate.open_at(event, " joined");
@@ -140,7 +146,8 @@ async fn a_peer_that_has_another_address_after_a_restart_is_found_again() {
     let options = options(&fixture.root(), 1, Some(peers));
     let mut leaving = cluster.peers[1].daemon.take();
     let started: Rc<RefCell<Option<Daemon>>> = Rc::default();
-    let (cluster, kept) = (Rc::new(cluster), Rc::clone(&started));
+    let cluster = Rc::new(cluster);
+    let kept = Rc::clone(&started);
     let moving = Rc::clone(&cluster);
     let ran = Ran::watched(options, &tree, move |event, _| {
         gate.open_at(event, "peer1 joined again");
@@ -148,7 +155,8 @@ async fn a_peer_that_has_another_address_after_a_restart_is_found_again() {
             && is_of_peer(report)
             && let Some(daemon) = leaving.take()
         {
-            let (moving, kept) = (Rc::clone(&moving), Rc::clone(&kept));
+            let moving = Rc::clone(&moving);
+            let kept = Rc::clone(&kept);
             actix_rt::spawn(async move {
                 daemon.stop("a restart").await;
                 start_elsewhere(&moving, &kept);

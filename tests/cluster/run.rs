@@ -385,7 +385,8 @@ async fn an_interrupted_run_leaves_nothing_on_its_peers() {
 
 #[actix_rt::test]
 async fn two_runs_at_once_both_get_through_one_peer() {
-    let (one, other) = (slow_tree(20), slow_tree(20));
+    let one = slow_tree(20);
+    let other = slow_tree(20);
     let trees = [open(&one, 60), open(&other, 60)];
     let cluster = cluster(2).await;
     let [one, other] = &trees;

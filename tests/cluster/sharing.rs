@@ -39,7 +39,8 @@ async fn a_second_run_of_the_same_key_and_tree_gets_the_next_free_slot_and_its_o
 #[actix_rt::test]
 async fn a_run_ends_beside_another_one_and_names_its_share() {
     let cluster = cluster(2).await;
-    let (address, peer) = (cluster.daemon(1).addresses().work, cluster.peers[1].fingerprint);
+    let address = cluster.daemon(1).addresses().work;
+    let peer = cluster.peers[1].fingerprint;
     let mut other = crate::client::Client::connect(cluster.peers[0].identity(), peer, address).await.unwrap();
     other.ready(&Files::new(&[])).await;
     let fixture = Fixture::with(&[("a", "exit 0")]);

@@ -29,7 +29,8 @@ fn call(cluster: &Cluster, key: &SigningKey) -> Visitor<StatusMessage> {
 async fn a_stranger_that_trusts_this_machine_is_shown_and_nothing_is_written() {
     let cluster = Cluster::start(1).await;
     let before = cluster.peers[0].files("trusted");
-    let (key, own) = (stranger(5), cluster.peers[0].fingerprint);
+    let key = stranger(5);
+    let own = cluster.peers[0].fingerprint;
     let mut visitor = call(&cluster, &key);
     visitor.up().await;
     visitor.say(StatusMessage::TrustYouNow(ByteBuf::from(approving(&key, 1, now(), own)))).await;

@@ -35,7 +35,8 @@ async fn a_checkout_of_test262_has_the_same_verdicts_on_a_peer() {
     assert_eq!(there.code(), Some(1), "{}", there.all());
     assert!(there.stdout().contains(&format!("on {peer}")), "{}", there.all());
     let told = there.all();
-    let (here, there) = (verdicts(&here), verdicts(&there));
+    let here = verdicts(&here);
+    let there = verdicts(&there);
     assert!(here.len() > 25 && here["test262/language/module/imports default module"] == "pass", "{here:?}");
     assert_eq!(here, there, "{told}");
     cluster.end().await;

@@ -83,7 +83,8 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
     let mut client = connect(&cluster, 1).await;
     client.ready(&files).await;
     let mut late = lease(1, "late");
-    (late.case.timeout, late.case.term_grace) = (Duration::from_millis(300), Some(Duration::from_secs(20)));
+    late.case.timeout = Duration::from_millis(300);
+    late.case.term_grace = Some(Duration::from_secs(20));
     let mut differs = lease(2, "differs");
     differs.case.judge = Judge::Lines {
         comments: false,

@@ -60,7 +60,8 @@ pub fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
             (ran, comparable_json(support::json(&files[0])), comparable_junit(&files[1]))
         };
         let there = [there, &["--local-jobs=0"]].concat();
-        let (here, elsewhere) = (reports(&[]), reports(&there));
+        let here = reports(&[]);
+        let elsewhere = reports(&there);
         ends(&elsewhere.0, code, &["0 tests ran on this machine"]);
         assert_eq!(here.1, elsewhere.1);
         assert_eq!(here.2, elsewhere.2);

@@ -26,7 +26,8 @@ fn the_reports_are_those_of_a_local_run() {
 
 #[test]
 fn a_worker_that_is_killed_is_started_again() {
-    let (tree, home) = (sleepers(), Fixture::new());
+    let tree = sleepers();
+    let home = Fixture::new();
     let run =
         Running::until(command(&tree.root(), &home.root(), &[&worker(&home), "--local-jobs=0"]), ": pass");
     let pid = || std::fs::read_to_string(home.path("pid")).unwrap().trim().parse().unwrap();
@@ -38,7 +39,8 @@ fn a_worker_that_is_killed_is_started_again() {
 
 #[test]
 fn a_worker_ends_with_a_runner_that_is_killed_and_keeps_only_its_store() {
-    let (tree, home) = (Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]);
+    let home = Fixture::new();
     let launch = format!("{} --store={}", worker(&home), home.path("store").display());
     let mut run = Running::until(command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]), ": pass");
     assert!(!home.processes().is_empty());
@@ -50,7 +52,8 @@ fn a_worker_ends_with_a_runner_that_is_killed_and_keeps_only_its_store() {
 
 #[test]
 fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
-    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
     let fails = "--launch=echo no such container >&2; exit 1";
     ends(&ran(&tree.root(), &home, &[fails, "--local-jobs=0"]), 5, &["launch-1", "no such container"]);
     let says = ran(&tree.root(), &home, &["--launch=echo exec failed", "--local-jobs=0"]);
@@ -73,7 +76,8 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
 /// Regression: they changed the inputs of the next run, which then found nothing in the action cache.
 #[test]
 fn what_a_run_writes_into_the_tree_is_no_input() {
-    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
     let launch = format!("{} --store={}", worker(&home), home.path("store").display());
     let run = || {
         let mut command = command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]);
@@ -91,7 +95,8 @@ fn what_a_run_writes_into_the_tree_is_no_input() {
 
 #[test]
 fn a_worker_serves_one_runner_at_a_socket() {
-    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
     let socket = home.path("socket");
     let mut worker = Command::new(RUNNER);
     worker.arg("worker").arg("--socket").arg(&socket).arg("--store").arg(home.path("store"));
@@ -104,7 +109,8 @@ fn a_worker_serves_one_runner_at_a_socket() {
 
 #[test]
 fn a_tree_from_a_stranger_cannot_name_a_launcher() {
-    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
     tree.file("runner.toml", format!("launch.commands = ['touch {}']", home.path("ran").display()));
     ends(&ran(&tree.root(), &home, &["--local-jobs=0"]), 2, &["runner.toml", "launch"]);
     assert!(!home.path("ran").exists());
@@ -113,8 +119,8 @@ fn a_tree_from_a_stranger_cannot_name_a_launcher() {
 /// Regression: they were sent with the rest of the root, and quoted in errors.
 #[test]
 fn credentials_reach_neither_a_worker_nor_a_message() {
-    let (tree, home) =
-        (Fixture::with(&[("a", "[ -e other -a ! -e runner.toml -a ! -e key ]")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "[ -e other -a ! -e runner.toml -a ! -e key ]")]);
+    let home = Fixture::new();
     ["other", "key"].into_iter().for_each(|name| tree.file(name, "SECRET"));
     tree.file("runner.toml", "[remote]\nkey = 'key'\nheaders.a = 'SECRET'");
     std::fs::set_permissions(tree.path("runner.toml"), PermissionsExt::from_mode(0o600)).unwrap();

@@ -50,7 +50,8 @@ fn a_server_that_is_killed_gives_no_verdict() {
 #[test]
 fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
     let Some(site) = site() else { return };
-    let (tree, reports) = (Fixture::with(&[("a", "exit 0"), ("b", "exit 1")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 1")]);
+    let reports = Fixture::new();
     let cached = |mode: &str| {
         let json = format!("--json-test-results={}", reports.path("json").display());
         let ran =
@@ -60,7 +61,8 @@ fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
         assert_eq!(ran.stdout().contains("; cached"), all["counts"]["cached"] == 1, "{}", ran.all());
         all["cached"].clone()
     };
-    let (none, first) = (json!(null), json!({ "default": { "mjsunit": ["a"] } }));
+    let none = json!(null);
+    let first = json!({ "default": { "mjsunit": ["a"] } });
     assert_eq!(["off", "read", "on", "off"].map(cached), [&none; 4].map(Clone::clone));
     assert_eq!(["read", "on"].map(cached), [&first; 2].map(Clone::clone));
     tree.test("a", "true");
@@ -83,7 +85,8 @@ fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
 /// This needs no server. 0.0.0.0 is no address of loopback, but does not leave the machine either.
 #[test]
 fn headers_that_others_could_read_on_their_way_get_a_warning() {
-    let (tree, home) = (Fixture::with(&[("a", "exit 0")]), Fixture::new());
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
     let warns = |url: &str, variables: &[(&str, &str)]| {
         let mut run = command(&tree.root(), &home.root(), &["--remote", url]);
         let ran = Ran(run.envs(variables.iter().copied()).output().unwrap());

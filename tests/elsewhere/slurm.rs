@@ -65,8 +65,10 @@ fn a_pilot_needs_the_token_of_its_run() {
     let files = || {
         fs::read_dir(site.path("cache/flotilla/slurm")).unwrap().map(|it| it.unwrap().path().join("token"))
     };
-    let (run, own) = (start(), files().next().unwrap());
-    let (other_run, other) = (start(), files().find(|file| *file != own).unwrap());
+    let run = start();
+    let own = files().next().unwrap();
+    let other_run = start();
+    let other = files().find(|file| *file != own).unwrap();
     assert_eq!(own.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let [own, other] =
         [own, other].map(|file| fs::read_to_string(file).unwrap().parse::<toml::Table>().unwrap());

@@ -28,7 +28,8 @@ fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
 #[test]
 fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner() {
     let Some(mut site) = site() else { return };
-    let (tree, args) = (sleepers(), ["--ssh=node1*2", "--local-jobs=0"]);
+    let tree = sleepers();
+    let args = ["--ssh=node1*2", "--local-jobs=0"];
     let run = Running::until(site.runner(&tree.root(), &args), ": pass");
     site.run("pkill -KILL -f subcommand=worker");
     let ran = run.end();

@@ -248,7 +248,8 @@ impl Lan {
 
     /// Starts a daemon whose Work port listens on this host.
     pub fn start_on(&self, machine: &Machine, host: &str) {
-        let (port, work) = (format!("discovery.port={}", self.0), format!("work.address={host}:0"));
+        let port = format!("discovery.port={}", self.0);
+        let work = format!("work.address={host}:0");
         let settings = ["discovery.enabled=true", r#"discovery.interfaces=["lo"]"#, &port, &work];
         machine.start(&settings.map(|setting| ["--set", setting]).concat());
     }

@@ -287,7 +287,8 @@ fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize 
     fleet.is_well(known);
     let ends = || ended.iter().chain(&second);
     let verdicts = ends().map(|ended| ended.verdicts.len()).sum();
-    let (places, well) = (Vec::from_iter(ends().map(|ended| &ended.places)), begun.elapsed());
+    let places = Vec::from_iter(ends().map(|ended| &ended.places));
+    let well = begun.elapsed();
     println!(
         "seed {seed}: {:?}: {verdicts} verdicts, {places:?}; {ran:.1?}, well after {well:.1?}",
         scene.plan
@@ -300,7 +301,8 @@ fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize 
 fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
     let mut results = Vec::new();
     while let Some(fleet) = Fleet::with_disks(&[Some(DISK); 4]) {
-        let (known, rival) = (Known::mixed(TESTS).with_large_file(), Known::of(TESTS / 3, "sleep 0.1"));
+        let known = Known::mixed(TESTS).with_large_file();
+        let rival = Known::of(TESTS / 3, "sleep 0.1");
         loop {
             let Some(seed) = next_seed() else { return results };
             let result = catch_unwind(AssertUnwindSafe(|| checked_run(&fleet, &known, &rival, seed)));

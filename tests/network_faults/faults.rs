@@ -80,7 +80,8 @@ fn a_peer_whose_cable_is_pulled_out_costs_nothing_and_is_back_with_it() {
     let known = Known::mixed(TESTS);
     let mut run = fleet.run(&known);
     run.amid(&fleet.all(), UNDER_WAY);
-    let (victim, other) = (&fleet.peers[2], &fleet.peers[3]);
+    let victim = &fleet.peers[2];
+    let other = &fleet.peers[3];
     fleet.bridge.plug(&victim.name, false);
     // The cable of another peer is unplugged only until the peer is suspected.
     fleet.bridge.plug(&other.name, false);
@@ -157,7 +158,8 @@ fn a_full_disk_does_not_fail_a_test() {
 #[test]
 fn two_runners_at_once_both_get_all_their_verdicts() {
     let Some(fleet) = Fleet::start() else { return };
-    let (one, other) = (Known::mixed(TESTS / 2), Known::mixed(TESTS / 3));
+    let one = Known::mixed(TESTS / 2);
+    let other = Known::mixed(TESTS / 3);
     let runs = [fleet.run(&one), fleet.run(&other)];
     let known = [&one, &other];
     for (run, known) in runs.into_iter().zip(known) {

@@ -36,7 +36,8 @@ impl Fleet {
     pub fn with_disks(sizes: &[Option<u32>; 4]) -> Option<Self> {
         let bridge = Bridge::build(&NAMES)?;
         let own = Host::new(&bridge, "own");
-        let (mut peers, mut disks) = (Vec::new(), Vec::new());
+        let mut peers = Vec::new();
+        let mut disks = Vec::new();
         for (name, size) in NAMES.iter().skip(1).zip(sizes) {
             let machine = Machine::bare();
             if let Some(size) = size {

@@ -77,7 +77,8 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
     run.amid(&fleet.all(), 0);
     std::thread::scope(|scope| {
         let ended = scope.spawn(|| {
-            let (mut deserted, mut without_peers) = (None, Duration::ZERO);
+            let mut deserted = None;
+            let mut without_peers = Duration::ZERO;
             run.reaches(|run| {
                 match run.seen.last() {
                     Some(line) if line.contains("no peer is left") => deserted = Some(Instant::now()),

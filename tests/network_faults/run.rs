@@ -56,7 +56,8 @@ impl Run {
             .env_remove("LD_LIBRARY_PATH");
         let mut command = inside(&on.namespace, &command);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let (out, mut err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+        let out = child.stdout.take().unwrap();
+        let mut err = child.stderr.take().unwrap();
         let (say, lines) = channel();
         // Ends with the pipe, or when the receiver is dropped.
         std::thread::spawn(move || {

@@ -22,7 +22,8 @@ fn expecting(tree: &Fixture, name: &str, text: &str) -> String {
 #[test]
 fn an_entry_with_an_extension_is_about_that_file_alone() {
     let tree = twins("", "");
-    let (script, module) = ("parallel/test-a", "parallel/test-a (default, mjs)");
+    let script = "parallel/test-a";
+    let module = "parallel/test-a (default, mjs)";
     for (name, text, expected) in [
         ("deno.jsonc", r#"{"tests": {"parallel/test-a.js": {}, "parallel/test-b.js": {}}}"#, script),
         (

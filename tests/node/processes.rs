@@ -13,7 +13,8 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
         test -f /dev/stdout && test -f /dev/stderr && test -z "$(ls -A "$NODE_TEST_DIR")$NODE_PATH$NODE_OPTIONS"
         mkdir "$NODE_TEST_DIR/left"
         echo "$TEST_SERIAL_ID $TEST_THREAD_ID $TEST_PARALLEL $NODE_TEST_DIR" >> seen"#;
-    let (tree, temp) = (Fixture::node(&[("parallel/test-a.js", script)]), tempfile::tempdir().unwrap());
+    let tree = Fixture::node(&[("parallel/test-a.js", script)]);
+    let temp = tempfile::tempdir().unwrap();
     let mut command = tree.command(&["--repeat=6", "-j2"]);
     command.env("NODE_TEST_DIR", temp.path().join("new")).env("NODE_PATH", "x").env("NODE_OPTIONS", "x");
     ended(&Ran(command.output().unwrap()), 0, &["6 passed"]);

@@ -98,7 +98,8 @@ fn merged_shards_are_the_whole_run() {
 
 #[test]
 fn one_file_has_the_whole_history() {
-    let (tree, fresh) = (mixed(), mixed());
+    let tree = mixed();
+    let fresh = mixed();
     let file = "out/.flotilla/history.sqlite";
     // A run waits only so long for a busy disk.
     crate::support::until("a run has made its checkpoint", || {

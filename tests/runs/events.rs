@@ -50,7 +50,8 @@ fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_record() {
 
 #[test]
 fn a_run_that_cannot_begin_or_breaks_off_has_one_whole_log() {
-    let (unreadable, no_host) = (mixed(), crate::support::test262::checkout());
+    let unreadable = mixed();
+    let no_host = crate::support::test262::checkout();
     unreadable.status("[[");
     for (tree, words, cause) in
         [(unreadable, "", "could_not_start"), (no_host, "--shell=/bin/false --host=qjs", "broken")]

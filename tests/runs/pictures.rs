@@ -22,7 +22,8 @@ fn trace(tree: &Fixture, args: &str) -> Vec<String> {
     let mut free_from = BTreeMap::new();
     let mut slices = Vec::new();
     for event in json(&tree.path("trace.json"))["traceEvents"].as_array().unwrap() {
-        let (number, text) = (|key| event[key].as_u64().unwrap(), |key| event[key].as_str().unwrap());
+        let number = |key| event[key].as_u64().unwrap();
+        let text = |key| event[key].as_str().unwrap();
         let thread = (number("pid"), number("tid"));
         match text("ph") {
             "M" => {

@@ -175,7 +175,8 @@ impl Audit {
     }
 
     pub fn end(&self, room: &mut Room, run: usize, end: &RunEnd) {
-        let (plan, summary) = (&room.plan.runs[run], end.summary);
+        let plan = &room.plan.runs[run];
+        let summary = end.summary;
         let missing: Vec<CaseId> =
             plan.tests.clone().map(CaseId).filter(|test| !self.verdicts.contains(test)).collect();
         let is_told =

@@ -54,7 +54,9 @@ fn publish(room: &mut Room) {
 impl Daemon {
     pub fn boot(room: &mut Room, machine: usize) -> Self {
         room.spawn(machine, None);
-        let (pid, own, jobs) = (room.pid, key(machine), room.plan.machines[machine].slots);
+        let pid = room.pid;
+        let own = key(machine);
+        let jobs = room.plan.machines[machine].slots;
         let hello = Hello { boot: Some(pid as u64), ..Hello::of_this_build(jobs.into()) };
         let trust = stored_trust(room);
         let trusted: TrustedKeys = trust.trusted().copied().collect();
@@ -192,7 +194,8 @@ impl Daemon {
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
                 Bound(_) | Confirm(_) => unreachable!("no room is large"),
                 Check { key, address } => {
-                    let (to, limit) = (machine_at(address), room.time + 5 * SECOND);
+                    let to = machine_at(address);
+                    let limit = room.time + 5 * SECOND;
                     let time = room.arrival(room.here, to).min(limit);
                     let failure =
                         (time == limit || room.machines[to].listener.is_none()).then(|| "no answer".into());
@@ -207,7 +210,8 @@ impl Daemon {
     }
 
     fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
-        let (link, remote) = (room.endpoint(socket).id, room.endpoint(socket).remote);
+        let link = room.endpoint(socket).id;
+        let remote = room.endpoint(socket).remote;
         let input = match news {
             News::Up(hello, allowance) => {
                 self.links.insert(link, socket);

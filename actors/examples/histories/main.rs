@@ -136,7 +136,8 @@ fn main() -> ExitCode {
         let begun = Instant::now();
         let findings = Findings::of_seeds(first..first.saturating_add(count), mode);
         findings.print();
-        let (violations, seconds) = (findings.violations.len(), begun.elapsed().as_secs_f64());
+        let violations = findings.violations.len();
+        let seconds = begun.elapsed().as_secs_f64();
         println!("{count} histories from seed {first}: {violations} with a violation, in {seconds:.1} s");
         findings
     };

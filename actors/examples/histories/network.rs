@@ -71,7 +71,8 @@ impl Room {
 
     /// Returns when a packet arrives that is sent now, and again until it gets through.
     pub fn arrival(&mut self, from: usize, to: usize) -> Micros {
-        let (sender, receiver) = (&self.machines[from], &self.machines[to]);
+        let sender = &self.machines[from];
+        let receiver = &self.machines[to];
         let longest = if self.time < sender.slow.max(receiver.slow) { 2 * SECOND } else { self.plan.latency };
         let mut time = self.time.max(sender.blocked[to]) + self.dice.u64(1..=longest);
         let mut retry = 200 * MILLI;
@@ -83,17 +84,20 @@ impl Room {
     }
 
     pub fn send_datagram(&mut self, to: usize, way: Way, datagram: Datagram) {
-        let (sender, receiver) = (&self.machines[self.here], &self.machines[to]);
+        let sender = &self.machines[self.here];
+        let receiver = &self.machines[to];
         let Some(Listener { pid, .. }) = receiver.listener else { return };
         let odds = if self.time < sender.lossy.max(receiver.lossy) { 2 } else { 50 };
         if to != self.here && self.time >= sender.blocked[to] && !one_in(&mut self.dice, odds) {
-            let (time, from) = (self.arrival(self.here, to), address(self.here, 0));
+            let time = self.arrival(self.here, to);
+            let from = address(self.here, 0);
             self.at(time, pid, Step::Membership(membership::Input::Heard { datagram, from, way }));
         }
     }
 
     pub fn dial(&mut self, number: u64, to: SocketAddr, admission: Admission, hello: Hello) -> Socket {
-        let (socket, remote) = (self.endpoints.len(), machine_at(to));
+        let socket = self.endpoints.len();
+        let remote = machine_at(to);
         self.endpoints.extend([None, None]);
         self.open(socket, LinkId::Dialled(number), to, admission, hello);
         let time = self.arrival(self.here, remote).max(self.machines[remote].frozen);
@@ -102,7 +106,9 @@ impl Room {
     }
 
     fn open(&mut self, socket: Socket, id: LinkId, to: SocketAddr, admission: Admission, hello: Hello) {
-        let (pid, remote, port) = (self.pid, machine_at(to), to.port());
+        let pid = self.pid;
+        let remote = machine_at(to);
+        let port = to.port();
         let timing = if port == WORK_PORT { Timing::default() } else { *STATUS_TIMING };
         let core = Core::new(self.now, hello.versions, timing);
         let (allowance, timer, arrival) = Default::default();
@@ -124,7 +130,8 @@ impl Room {
         self.enter(pid);
         let admission =
             if port == WORK_PORT { Admission::TrustedKeys(trusted) } else { Admission::AnyKey(trusted) };
-        let (accepted, from) = (socket + 1, address(self.processes[dialler].machine, port));
+        let accepted = socket + 1;
+        let from = address(self.processes[dialler].machine, port);
         self.open(accepted, LinkId::Accepted(accepted as u64), from, admission, hello);
         self.transmit(socket, Frame::Handshake);
         self.transmit(accepted, Frame::Handshake);
@@ -180,7 +187,8 @@ impl Room {
     }
 
     fn link(&mut self, socket: Socket, input: Input) {
-        let (now, other) = (self.now, socket ^ 1);
+        let now = self.now;
+        let other = socket ^ 1;
         for effect in effects(|out| self.endpoint(socket).core.handle(now, input, out)) {
             match effect {
                 Effect::SendHello => {

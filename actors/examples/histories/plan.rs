@@ -220,7 +220,8 @@ pub struct Plan {
 impl Plan {
     pub fn new(seed: u64, mode: Mode) -> Self {
         let dice = &mut Rng::with_seed(seed);
-        let (latency, jitter) = (pick(dice, &[1, 5, 80]) * MILLI, pick(dice, &[0, 200, 10 * MILLI]));
+        let latency = pick(dice, &[1, 5, 80]) * MILLI;
+        let jitter = pick(dice, &[0, 200, 10 * MILLI]);
         let (runs, tests, faults) = Default::default();
         let mut plan =
             Self { mode, seed: dice.u64(..), latency, jitter, machines: machines(dice), runs, tests, faults };
@@ -252,7 +253,8 @@ impl Plan {
         let odd = [(); 2].map(|()| {
             pick(dice, &[Passes, Passes, Fails, FailsAsExpected, Flaky, KillsJobHost, NeedsAnchor])
         });
-        let (first, constrained) = (self.tests.len() as u64, one_in(dice, 3));
+        let first = self.tests.len() as u64;
+        let constrained = one_in(dice, 3);
         let tests = first..first + dice.u64(..=most);
         self.tests.extend(tests.clone().map(|id| Test {
             id: CaseId(id),

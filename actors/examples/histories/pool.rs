@@ -74,8 +74,8 @@ impl Pool {
             _ => Outcome::Pass,
         };
         let (timed_out, stdout, stderr, memory, left_behind, started) = Default::default();
-        let (exit, duration) =
-            (Exit::Code((outcome == Outcome::Fail).into()), Duration::from_micros(test.length));
+        let exit = Exit::Code((outcome == Outcome::Fail).into());
+        let duration = Duration::from_micros(test.length);
         let output = Output {
             exit,
             timed_out,
@@ -105,7 +105,8 @@ impl Pool {
                 self.answer(room, lease, LeaseResult::Unable { reason: NO_SPACE.into() });
                 continue;
             }
-            let (name, timeout) = (case.name.clone(), case.timeout);
+            let name = case.name.clone();
+            let timeout = case.timeout;
             room.post(Step::Pool(self.job, ExecutorEventKind::Started { lease, name, timeout }));
             room.after(test.length, Step::TestEnds(self.job, lease));
             self.running.push(execution);

@@ -102,7 +102,8 @@ pub struct Room {
 
 impl Room {
     pub fn new(plan: Plan) -> Self {
-        let (mut dice, epoch) = (Rng::with_seed(plan.seed), Instant::now());
+        let mut dice = Rng::with_seed(plan.seed);
+        let epoch = Instant::now();
         let machines = plan.machines.iter().map(|machine| Machine {
             ledger: Ledger::approving(&machine.approves),
             skew: dice.i64(-600..600),
@@ -135,7 +136,8 @@ impl Room {
 
     /// Acts as this process.
     pub fn enter(&mut self, pid: Pid) {
-        (self.pid, self.here) = (pid, self.processes[pid].machine);
+        self.pid = pid;
+        self.here = self.processes[pid].machine;
         self.now = self.epoch + Duration::from_nanos(self.time * self.plan.machines[self.here].rate);
     }
 

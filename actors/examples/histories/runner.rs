@@ -94,7 +94,8 @@ impl Runner {
             let names = PeerNames::of(&views);
             views.iter().filter_map(|view| Target::reported(view, &names)).collect()
         };
-        let (slots, local_jobs) = (plan.local_jobs, NonZeroUsize::new(plan.local_jobs.into()));
+        let slots = plan.local_jobs;
+        let local_jobs = NonZeroUsize::new(plan.local_jobs.into());
         let policy = VerdictPolicy { flaky_fails: plan.flaky_fails, ..VerdictPolicy::default() };
         let mut runner = Self {
             pid: room.pid,
@@ -317,7 +318,9 @@ impl Runner {
 impl Proxy {
     fn handle(&mut self, room: &mut Room, executor: ExecutorId, input: proxy::Input) {
         use proxy::Effect;
-        let (peer, socket, machine) = (self.peer, self.socket, room.endpoint(self.socket).remote);
+        let peer = self.peer;
+        let socket = self.socket;
+        let machine = room.endpoint(self.socket).remote;
         let tell = |room: &mut Room, input| room.post(Step::Peers(input));
         if let proxy::Input::Up = input {
             self.key = Some(key(machine));

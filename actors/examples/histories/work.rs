@@ -76,7 +76,8 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
 impl WorkPort {
     pub fn new(room: &Room, trusted: TrustedKeys) -> Self {
         let plan = &room.plan.machines[room.here];
-        let (queue, sharing) = (ClientQueue::new(plan.places), Sharing::new(plan.slots, false));
+        let queue = ClientQueue::new(plan.places);
+        let sharing = Sharing::new(plan.slots, false);
         Self { queue, sharing, jobs: BTreeMap::new(), trusted, last_distrust: 0, claimed: 0 }
     }
 
@@ -120,7 +121,8 @@ impl WorkPort {
     }
 
     fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
-        let (link, key) = (room.endpoint(socket).id, key(room.endpoint(socket).remote));
+        let link = room.endpoint(socket).id;
+        let key = key(room.endpoint(socket).remote);
         let trusted = self.trusted.contains(key);
         match (news, self.jobs.contains_key(&socket)) {
             (News::Up(..), _) => self.queue(room, queue::Input::Arrived { link, key }),
@@ -168,7 +170,8 @@ impl WorkPort {
     }
 
     fn begin(&mut self, room: &mut Room, socket: Socket) {
-        let (client, own) = (key(room.endpoint(socket).remote), key(room.here));
+        let client = key(room.endpoint(socket).remote);
+        let own = key(room.here);
         let policy = AdmissionPolicy { client, own, exporter: exporter(socket), host: Arc::default() };
         let session = Session::new(room.now, policy, Patience::default(), self.sharing.share().slots);
         self.jobs.insert(socket, Job { session, timer: Timer::default(), host: Pool::default() });
@@ -196,7 +199,8 @@ impl WorkPort {
 
     /// Checks the invariants of a peer after a test of this job has started.
     fn check_start(&self, room: &mut Room, socket: Socket) {
-        let (here, client) = (room.here, room.endpoint(socket).remote);
+        let here = room.here;
+        let client = room.endpoint(socket).remote;
         let may = self.trusted.contains(key(client)) || room.time < self.last_distrust + GRACE;
         assert!(may, "untrusted: m{here} starts a test of m{client}");
         let cases = || self.jobs.values().flat_map(|job| &job.host.running).map(|running| &running.case);
@@ -224,7 +228,8 @@ impl WorkPort {
 
 impl Job {
     fn perform(&mut self, room: &mut Room, socket: Socket, effect: Effect) {
-        let (link, client) = (room.endpoint(socket).id, room.endpoint(socket).remote);
+        let link = room.endpoint(socket).id;
+        let client = room.endpoint(socket).remote;
         let answer = |room: &mut Room, input| room.within(DISK, Step::Session(socket, input));
         match effect {
             Effect::Send(message) => say(room, socket, message),

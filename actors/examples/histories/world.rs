@@ -155,7 +155,8 @@ impl World {
         if let Some(run) = room.processes[pid].run {
             self.runners.remove(&run);
         } else {
-            (self.daemons[room.here], room.machine().listener) = (None, None);
+            self.daemons[room.here] = None;
+            room.machine().listener = None;
             room.at(room.time + room.machines[room.here].downtime, WORLD, Step::Boot(room.here));
         }
     }
@@ -177,7 +178,8 @@ impl World {
     /// Causes a fault. Returns false if its victim is not there.
     fn strike(&mut self, fault: Fault) -> bool {
         let Fault { kind, machine, other, lasts } = fault;
-        let (until, runners) = (self.room.time + lasts, self.runners_on(machine));
+        let until = self.room.time + lasts;
+        let runners = self.runners_on(machine);
         let victim = &mut self.room.machines[machine];
         match kind {
             FaultKind::Delay => victim.slow = until,
@@ -260,7 +262,8 @@ impl World {
 
     /// Whether the history is over. Checks that it gets there in time.
     fn is_over(&mut self) -> bool {
-        let (time, is_safety) = (self.room.time, self.room.plan.mode == Mode::Safety);
+        let time = self.room.time;
+        let is_safety = self.room.plan.mode == Mode::Safety;
         if let Some(run) = self.runners.keys().next() {
             assert!(
                 time < if is_safety { PATIENCE + STOPPING } else { LAST_END },
@@ -285,8 +288,8 @@ impl World {
             return Some(format!("m{machine} still has a client"));
         }
         self.room.enter(daemon.pid);
-        let (views, ledger) =
-            (daemon.peers(&self.room), |machine: usize| &self.room.machines[machine].ledger);
+        let views = daemon.peers(&self.room);
+        let ledger = |machine: usize| &self.room.machines[machine].ledger;
         let is_friend =
             |&other: &usize| ledger(machine).approves(key(other)) && ledger(other).approves(key(machine));
         (0..self.daemons.len()).filter(is_friend).find_map(|other| {

@@ -34,9 +34,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     let dials = world.dials;
     world.run(IDLE);
 
-    let (count, seconds) = (size as f64, (TICK * IDLE).as_secs_f64());
+    let count = size as f64;
+    let seconds = (TICK * IDLE).as_secs_f64();
     let shares = || world.hosts.iter().map(|host| 100.0 * host.busy.as_secs_f64() / seconds);
-    let (mean, worst) = (shares().sum::<f64>() / count, shares().fold(0.0, f64::max));
+    let mean = shares().sum::<f64>() / count;
+    let worst = shares().fold(0.0, f64::max);
     println!("{size} daemons, idle for {seconds} s; each of them:");
     println!("CPU: {mean:.3} % of a core, at most {worst:.3} %");
     // The daemons of this process share their statements; real ones have each as bytes and as content.

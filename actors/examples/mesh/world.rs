@@ -68,7 +68,8 @@ fn host_at(address: SocketAddr) -> usize {
 
 impl World {
     pub fn new(size: usize, seed: u64, setup: impl Fn(usize) -> Setup) -> Result<Self, StatementError> {
-        let (now, mut random) = (Instant::now(), fastrand::Rng::with_seed(seed));
+        let now = Instant::now();
+        let mut random = fastrand::Rng::with_seed(seed);
         let keys: Vec<_> =
             (0..size).map(|_| SigningKey::from_bytes(&std::array::from_fn(|_| random.u8(..)))).collect();
         let approvals = |host| setup(host).approves.into_iter().map(|other| keys[other].verifying_key());
@@ -80,7 +81,8 @@ impl World {
         let old: Vec<_> =
             (0..size).filter(|host| !setup(*host).is_new).map(|host| all[host].clone()).collect();
         let host = |host: usize| {
-            let (Setup { policy, is_new, site, .. }, own) = (setup(host), all[host].clone());
+            let Setup { policy, is_new, site, .. } = setup(host);
+            let own = all[host].clone();
             let statements = if is_new { vec![own.clone()] } else { old.clone() };
             let state = State { approvals: approvals(host).collect(), statements, ..State::default() };
             let node = Node::new(keys[host].clone(), policy, state, own, now, random.u64(..));
@@ -132,7 +134,8 @@ impl World {
     }
 
     pub fn give(&mut self, host: usize, input: Input) {
-        let (begun, unix) = (Instant::now(), self.unix());
+        let begun = Instant::now();
+        let unix = self.unix();
         let outputs = self.hosts[host].node.handle(self.now, unix, input);
         self.hosts[host].busy += begun.elapsed();
         for output in outputs {
@@ -219,10 +222,12 @@ impl World {
                 Input::Status(status::Input::Ended { link, end: End::Unreachable("cut".into()) }),
             );
         }
-        let (near, far) = ((from, link), (to, LinkId::Accepted(self.dials)));
+        let near = (from, link);
+        let far = (to, LinkId::Accepted(self.dials));
         for ((host, link), other) in [(near, far), (far, near)] {
             let allowance = if self.trusts(host, other.0) { Allowance::Full } else { Allowance::OneMessage };
-            let (key, hello) = (self.hosts[other.0].node.name, Hello::of_this_build(4));
+            let key = self.hosts[other.0].node.name;
+            let hello = Hello::of_this_build(4);
             let Host { node, links, most_links, .. } = &mut self.hosts[host];
             links.insert(link, other);
             if node.trust.trusted().nth(FULL_MESH).is_some() {

@@ -87,7 +87,9 @@ impl Actions {
         tree: Arc<Tree>,
         events: UnboundedSender<GatewayEvent>,
     ) -> Result<Self, RemoteError> {
-        let (function, dir, shared) = (server.function, settings.digests.clone(), Arc::clone(&tree));
+        let function = server.function;
+        let dir = settings.digests.clone();
+        let shared = Arc::clone(&tree);
         let files = spawn_blocking(move || function.of_files(&shared.files, dir.as_deref()))
             .await
             .map_err(internal)??;
@@ -113,16 +115,15 @@ impl Actions {
     /// Returns the digest of the built-in shell's program, which is sent when it is first needed.
     async fn shell(&self) -> Result<Digest, RemoteError> {
         let send = || async {
-            let (function, settings) = (self.server.function, Arc::clone(&self.settings));
+            let function = self.server.function;
+            let settings = Arc::clone(&self.settings);
             let read = move || {
                 let path = std::path::PathBuf::from(settings.builtin.first().cloned().unwrap_or_default());
                 let unreadable =
                     |error| RemoteError::Refused(format!("cannot read {}: {error}", path.display()));
                 let bytes = std::fs::read(&path).map_err(unreadable)?;
-                let (own, source) = (
-                    OwnDigest::of(&bytes),
-                    Source { path, size: bytes.len() as u64, order: 0, content: None },
-                );
+                let own = OwnDigest::of(&bytes);
+                let source = Source { path, size: bytes.len() as u64, order: 0, content: None };
                 let digests =
                     function.of_files(&[(own, source.clone())].into(), settings.digests.as_deref())?;
                 let mut blobs = BlobSet::default();
@@ -167,7 +168,9 @@ impl Actions {
         may_be_cached: bool,
         watch: &Watch<'_>,
     ) -> Result<ActionEnd, RemoteError> {
-        let (server, cache, mut blobs) = (&self.server, self.settings.cache, BlobSet::default());
+        let server = &self.server;
+        let cache = self.settings.cache;
+        let mut blobs = BlobSet::default();
         let action = self.action(spec, &mut blobs).await?;
         if may_be_cached
             && cache != CacheUse::Off
@@ -255,7 +258,8 @@ impl Actions {
         if result.exit_code != 0 || files[0].is_none() {
             return Err(self.wrapper_failure(&result).await);
         }
-        let (mut contents, mut wanted) = (Vec::new(), Vec::new());
+        let mut contents = Vec::new();
+        let mut wanted = Vec::new();
         for file in files {
             let digest = file.filter(|file| file.contents.is_empty()).and_then(|file| file.digest.clone());
             wanted.extend(digest.map(|digest| (contents.len(), digest)));

@@ -107,7 +107,8 @@ impl Attempts {
         expected: Option<&[u8]>,
         watch: &Watch<'_>,
     ) -> Result<JudgedRun, RemoteError> {
-        let (mut judging, mut may_be_cached) = (Judging::new(&case.judge, expected), true);
+        let mut judging = Judging::new(&case.judge, expected);
+        let mut may_be_cached = true;
         let (output, judgement) = loop {
             let output = self.last_step(case, spec, std::mem::take(&mut may_be_cached), watch).await?;
             match judging.judge(&output) {
@@ -126,8 +127,8 @@ impl Attempts {
                 "the test printed more than {most} MiB, which cannot be judged there"
             )));
         }
-        let (compiled, cap) =
-            (compiled("$TMPDIR"), usize::try_from(self.planner.packet.output_cap).unwrap_or(usize::MAX));
+        let compiled = compiled("$TMPDIR");
+        let cap = usize::try_from(self.planner.packet.output_cap).unwrap_or(usize::MAX);
         let evidence = RunEvidence {
             case,
             expected,

@@ -126,7 +126,9 @@ impl Server {
         items: impl Iterator<Item = T>,
         size: impl Fn(&T) -> usize,
     ) -> (Vec<Vec<T>>, Vec<T>) {
-        let (mut batches, mut large, mut room) = (Vec::<Vec<T>>::new(), Vec::new(), 0);
+        let mut batches = Vec::<Vec<T>>::new();
+        let mut large = Vec::new();
+        let mut room = 0;
         for item in items {
             let needed = size(&item).saturating_add(OVERHEAD);
             match batches.last_mut() {
@@ -199,7 +201,8 @@ impl Server {
             });
         }
         let sent = requests.iter().map(|request| request.data.len() as u64).sum();
-        let (instance_name, digest_function) = (self.instance.clone(), self.function.0.into());
+        let instance_name = self.instance.clone();
+        let digest_function = self.function.0.into();
         let request = self.request(BatchUpdateBlobsRequest { instance_name, requests, digest_function });
         let answer = self.storage().batch_update_blobs(request).await?.into_inner();
         answer.responses.into_iter().try_for_each(|response| check(response.status))?;
@@ -221,7 +224,9 @@ impl Server {
                 .transpose()
                 .map_err(failed)?;
             let resource_name = self.resource(&format!("uploads/{}/", uuid()), digest);
-            let (mut pieces, mut left, mut write_offset) = (Pieces::of(content)?, size(digest), 0);
+            let mut pieces = Pieces::of(content)?;
+            let mut left = size(digest);
+            let mut write_offset = 0;
             while left > 0 {
                 let mut data = pieces.next(PIECE.min(left))?;
                 let unpacked = data.len();
@@ -297,7 +302,8 @@ impl Server {
     async fn read(&self, digest: &Digest) -> Result<Vec<u8>, RemoteError> {
         let request = ReadRequest { resource_name: self.resource("", digest), read_offset: 0, read_limit: 0 };
         let mut client = ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER);
-        let (mut pieces, mut bytes) = (client.read(self.request(request)).await?.into_inner(), Vec::new());
+        let mut pieces = client.read(self.request(request)).await?.into_inner();
+        let mut bytes = Vec::new();
         while let Some(piece) = pieces.message().await? {
             bytes.extend(piece.data);
             if bytes.len() > size(digest).saturating_mul(2) {

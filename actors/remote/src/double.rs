@@ -164,8 +164,8 @@ impl capabilities_server::Capabilities for Double {
             .get("token")
             .filter(|token| *token == "secret")
             .ok_or(Status::unauthenticated("who?"))?;
-        let (function, zstd) =
-            (self.function.0.into(), Vec::from_iter(self.zstd.then_some(compressor::Value::Zstd.into())));
+        let function = self.function.0.into();
+        let zstd = Vec::from_iter(self.zstd.then_some(compressor::Value::Zstd.into()));
         let cache = CacheCapabilities {
             digest_functions: vec![function],
             max_batch_total_size_bytes: 64 << 10,
@@ -175,7 +175,8 @@ impl capabilities_server::Capabilities for Double {
         };
         let execution =
             ExecutionCapabilities { digest_function: function, exec_enabled: true, ..Default::default() };
-        let (cache_capabilities, execution_capabilities) = (Some(cache), Some(execution));
+        let cache_capabilities = Some(cache);
+        let execution_capabilities = Some(execution);
         Ok(Response::new(ServerCapabilities {
             cache_capabilities,
             execution_capabilities,
@@ -190,7 +191,9 @@ impl execution_server::Execution for Double {
     type WaitExecutionStream = Answers<Operation>;
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Answer<Answers<Operation>> {
-        let (fault, this, name) = (self.state().faults.pop(), self.clone(), crate::server::uuid());
+        let fault = self.state().faults.pop();
+        let this = self.clone();
+        let name = crate::server::uuid();
         if let Some(Fault::Evicted) = fault {
             self.state().blobs.clear();
         }
@@ -258,7 +261,8 @@ impl byte_stream_server::ByteStream for Double {
     }
 
     async fn write(&self, request: Request<Streaming<WriteRequest>>) -> Answer<WriteResponse> {
-        let (mut pieces, mut bytes) = (request.into_inner(), Vec::new());
+        let mut pieces = request.into_inner();
+        let mut bytes = Vec::new();
         let name = loop {
             let piece = pieces.message().await?.ok_or(Status::cancelled(""))?;
             assert_eq!(piece.write_offset, bytes.len() as i64);

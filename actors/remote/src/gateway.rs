@@ -79,7 +79,8 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     if let Engine::Native(native) = &packet.engine
         && native.arch != std::env::consts::ARCH
     {
-        let (engine, own) = (&native.arch, std::env::consts::ARCH);
+        let engine = &native.arch;
+        let own = std::env::consts::ARCH;
         return Err(RemoteError::Refused(format!(
             "the engine is for {engine}, but this runner's wrapper is for {own}"
         )));
@@ -127,7 +128,8 @@ async fn serve_leases(
     events: &UnboundedSender<GatewayEvent>,
 ) {
     // Dropping a sender withdraws its lease.
-    let (mut running, mut wanted) = (FuturesUnordered::new(), BTreeMap::<u64, oneshot::Sender<()>>::new());
+    let mut running = FuturesUnordered::new();
+    let mut wanted = BTreeMap::<u64, oneshot::Sender<()>>::new();
     let result = loop {
         tokio::select! {
             order = orders.recv() => match order {
@@ -173,7 +175,9 @@ async fn serve_lease(
     events: &UnboundedSender<GatewayEvent>,
 ) -> Result<u64, RemoteError> {
     let tell = |news| drop(events.send(GatewayEvent::Said(WorkMessage::News(vec![news]))));
-    let (arrived, queued, name) = (Instant::now(), Cell::new(None), case.name.clone());
+    let arrived = Instant::now();
+    let queued = Cell::new(None);
+    let name = case.name.clone();
     let executing = || {
         if queued.get().is_none() {
             queued.set(Some(arrived.elapsed()));

@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn a_file_is_read_once_and_only_with_the_content_that_was_scanned() {
-        let (dir, sha256) = (tempfile::tempdir().unwrap(), HashFunction(Value::Sha256));
+        let dir = tempfile::tempdir().unwrap();
+        let sha256 = HashFunction(Value::Sha256);
         let path = dir.path().join("file");
         let files = BTreeMap::from([(
             OwnDigest::of(b"abc"),

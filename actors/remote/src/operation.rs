@@ -39,7 +39,8 @@ impl Server {
         request: &ExecuteRequest,
         watch: &Watch<'_>,
     ) -> Result<ExecuteResponse, RemoteError> {
-        let (mut backoff, mut forgotten) = (Backoff::default(), 0);
+        let mut backoff = Backoff::default();
+        let mut forgotten = 0;
         loop {
             let begun = Instant::now();
             let error = match self.follow(request, watch, &mut backoff).await {

@@ -69,7 +69,8 @@ impl Planner {
     /// # Errors
     /// A part of its file cannot be read.
     pub fn test(&self, case: &TestCase) -> Result<ActionSpec, String> {
-        let (mut made, mut links) = (BTreeMap::new(), Vec::new());
+        let mut made = BTreeMap::new();
+        let mut links = Vec::new();
         if let Some(recipe) = &case.recipe {
             let here = |path: &Path| {
                 path.strip_prefix(&self.tree).map_or_else(|_| path.into(), |it| self.root.join(it))

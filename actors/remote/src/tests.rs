@@ -35,7 +35,8 @@ struct Site {
 
 impl Site {
     fn new(function: Value, zstd: bool) -> Self {
-        let ((double, address), root) = (Double::start(function, zstd), tempfile::tempdir().unwrap());
+        let (double, address) = Double::start(function, zstd);
+        let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("t/empty")).unwrap();
         fs::write(root.path().join("t/sh"), "#!/bin/sh\nexec /bin/sh -c \"$@\"\n").unwrap();
         fs::set_permissions(root.path().join("t/sh"), PermissionsExt::from_mode(0o755)).unwrap();
@@ -80,7 +81,8 @@ impl Site {
             tests: 1,
             issued: 0,
         };
-        let ((to_gateway, orders), (events, mut incoming)) = (unbounded_channel(), unbounded_channel());
+        let (to_gateway, orders) = unbounded_channel();
+        let (events, mut incoming) = unbounded_channel();
         Arc::new(RemoteGateway::new(self.settings.clone())).serve(GatewayJob {
             tree,
             packet,
@@ -173,7 +175,8 @@ async fn signals_timeouts_and_leftovers_are_reported() {
     let crashed = site.judged(script("kill -SEGV $$")).await;
     assert_eq!((crashed.judgement.outcome, crashed.output.exit), (Outcome::Crash, Exit::Signal(11)));
     assert_eq!(site.judged(script("exit 139")).await.judgement.outcome, Outcome::Fail);
-    let (timeout, term_grace) = (Duration::from_secs(1), Some(Duration::from_millis(100)));
+    let timeout = Duration::from_secs(1);
+    let term_grace = Some(Duration::from_millis(100));
     let flooded = site.judged(TestCase { timeout, term_grace, ..script("trap '' TERM; yes") }).await;
     assert_eq!((flooded.judgement.outcome, flooded.output.exit), (Outcome::Timeout, Exit::Signal(9)));
     let left = site.judged(script("setsid sleep 1000 &")).await.output.left_behind;

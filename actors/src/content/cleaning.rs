@@ -29,7 +29,8 @@ pub struct Retention {
 impl Retention {
     /// Applies all limits to the workspaces in `work` and to the store, if it is open, and compacts packs.
     pub fn clean(&self, work: &Path, store: Option<&mut BlobStore>) {
-        let (mut count, mut bytes) = (0, 0_u64);
+        let mut count = 0;
+        let mut bytes = 0_u64;
         for found in FoundWorkspace::all(work) {
             let with_it = bytes.saturating_add(found.size());
             let why = if found.used.elapsed().is_ok_and(|age| age > self.workspace_age) {
@@ -40,7 +41,8 @@ impl Retention {
                 (count >= MOST_WORKSPACES).then_some("there are too many workspaces")
             };
             if !why.is_some_and(|why| remove(&found, why)) {
-                (count, bytes) = (count + 1, with_it);
+                count = count + 1;
+                bytes = with_it;
             }
         }
         let Some(store) = store else { return };
@@ -167,7 +169,8 @@ mod tests {
         let work = dir.path();
         let mut store = BlobStore::open(work.join("blobs"), u64::MAX).unwrap();
         let digests = [b"1", b"2", b"3"].map(|bytes| {
-            let (mut packer, digest) = (Packer::new().unwrap(), Digest::of(bytes));
+            let mut packer = Packer::new().unwrap();
+            let digest = Digest::of(bytes);
             packer.add(PackPart { digest, total: 1, offset: 0, bytes }).unwrap();
             let pack = packer.finish().unwrap();
             store.put(Owner(0), &pack, &pack.unpack().unwrap()).unwrap();

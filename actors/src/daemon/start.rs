@@ -112,7 +112,8 @@ impl Daemon {
         warnings.iter().for_each(|warning| log::warn!(target: "trust", "{warning}"));
         let boot = home.next_boot(SystemTime::now())?;
         let identity = ledger.identity();
-        let (fingerprint, key) = (identity.fingerprint(), identity.signing_key().clone());
+        let fingerprint = identity.fingerprint();
+        let key = identity.signing_key().clone();
         let trusted = TrustedKeys::default();
         let tls = PortTls::new(&key, fingerprint, &trusted)?;
         let confinement = confinement(home, &settings.work_settings, &mut warnings).await;
@@ -172,7 +173,8 @@ impl Daemon {
             dialler: Some(ports.work.dialler(tls.workers, &registry)),
             activity: status.clone().recipient(),
         };
-        let (load, work_watch) = (local.address().recipient(), watch("WorkHandler"));
+        let load = local.address().recipient();
+        let work_watch = watch("WorkHandler");
         let work =
             work.run(WorkHandler::new(Some(ports.work.listening), work_dependencies, load, work_watch));
         let dependencies = LocalDependencies {
@@ -402,7 +404,8 @@ struct OpenPort {
 impl OpenPort {
     /// Returns what the Work port needs to dial those of other peers.
     fn dialler(&self, tls: Tls, registry: &Addr<PeerRegistry>) -> work::Dialler {
-        let (settings, registry) = (Rc::clone(&self.settings), registry.clone().recipient());
+        let settings = Rc::clone(&self.settings);
+        let registry = registry.clone().recipient();
         work::Dialler { tls, settings, registry, own: self.address, failures: Rc::default() }
     }
 }
@@ -478,7 +481,8 @@ impl<'a> ListenerPorts<'a> {
             level: log::Level::Debug,
             ..(*self.settings(LOCAL_LIMITS)).clone()
         });
-        let (quotas, owner) = (self.quotas.local, handler.recipient());
+        let quotas = self.quotas.local;
+        let owner = handler.recipient();
         let socket = Endpoint::Unix(path.clone());
         let mut listeners = Vec::new();
         match listen(socket, tls.clone(), Rc::clone(&settings), quotas, owner.clone()).await {
@@ -500,7 +504,8 @@ impl<'a> ListenerPorts<'a> {
         let Settings { versions, timing, jobs, .. } = *self.settings;
         let name = self.settings.name.clone();
         let hello = Hello { versions, name, boot: Some(self.boot), ..Hello::of_this_build(jobs.into()) };
-        let (open, records) = (self.open.clone(), self.records.clone());
+        let open = self.open.clone();
+        let records = self.records.clone();
         Rc::new(link::Settings { timing, limits, open, records, ..link::Settings::new(hello) })
     }
 

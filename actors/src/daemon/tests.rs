@@ -84,7 +84,9 @@ async fn a_stopped_daemon_has_closed_its_ports_and_can_be_started_on_them_again(
         let daemon = Daemon::start(&home, settings.clone()).await.unwrap();
         let addresses = daemon.addresses();
         let ports = [addresses.local.unwrap(), addresses.work, addresses.status];
-        (settings.local, settings.work, settings.status) = (Some(ports[0]), ports[1], ports[2]);
+        settings.local = Some(ports[0]);
+        settings.work = ports[1];
+        settings.status = ports[2];
         for port in ports {
             TcpStream::connect(port).await.unwrap();
         }

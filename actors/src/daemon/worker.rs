@@ -123,7 +123,8 @@ pub async fn serve_runner(
 
 /// Returns the first numbered directory in the store that no other worker uses, with the lock on it.
 async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
-    let (mut number, until) = (0_u32, Instant::now() + LOCK_PATIENCE);
+    let mut number = 0_u32;
+    let until = Instant::now() + LOCK_PATIENCE;
     loop {
         let part = std::path::absolute(store)?.join(number.to_string());
         DirBuilder::new().recursive(true).mode(0o711).create(&part)?;
@@ -175,7 +176,8 @@ impl WorkPort {
             ..Hello::of_this_build(jobs.into())
         };
         let link = Rc::new(link::Settings { outgoing: work::OUTGOING, ..link::Settings::new(hello) });
-        let (own, unwatched) = (Identity::anonymous().fingerprint(), Unwatched.start());
+        let own = Identity::anonymous().fingerprint();
+        let unwatched = Unwatched.start();
         let dependencies = WorkDependencies {
             own,
             trusted: TrustedKeys::from_iter([own]),
@@ -233,7 +235,8 @@ impl WorkPort {
 
     /// Serves one link until it is closed.
     async fn serve(&mut self, stream: Box<dyn ByteStream>) {
-        let ((reader, writer), (open, closed)) = (tokio::io::split(stream), oneshot::channel::<()>());
+        let (reader, writer) = tokio::io::split(stream);
+        let (open, closed) = oneshot::channel::<()>();
         self.links += 1;
         let stream = Box::new(Duplex::new(reader, writer, open));
         Link::over(self.links, stream, Rc::clone(&self.link), self.handler.clone().recipient());
@@ -302,8 +305,8 @@ mod tests {
     async fn workers_at_the_same_time_have_parts_of_their_own_and_later_ones_reuse_them() {
         tokio::time::pause();
         let store = tempfile::tempdir().unwrap();
-        let (first, second) =
-            (lock_part(store.path()).await.unwrap(), lock_part(store.path()).await.unwrap());
+        let first = lock_part(store.path()).await.unwrap();
+        let second = lock_part(store.path()).await.unwrap();
         assert_eq!([&first.0, &second.0], [&store.path().join("0"), &store.path().join("1")]);
         assert!(!is_sweep_due(&first.1));
         first.1.set_modified(SystemTime::UNIX_EPOCH).unwrap();

@@ -206,7 +206,8 @@ impl LeaseResult {
             Self::Judged(judged) => {
                 let mut run = judged.run;
                 if is_dropped {
-                    (run.output.stdout, run.output.stderr) = (Captured::default(), Captured::default());
+                    run.output.stdout = Captured::default();
+                    run.output.stderr = Captured::default();
                 }
                 RemoteEnding::Judged(run)
             }

@@ -49,7 +49,8 @@ impl ListProcesses {
             prepared.map_err(|error| format!("cannot prepare for running processes: {error}"))?;
         // A list that is cut off is useless.
         let end = |_: &[u8]| stop_signal.stop(StopStage::Kill);
-        let (mut long_out, mut long_err) = (end, end);
+        let mut long_out = end;
+        let mut long_err = end;
         let ended = worker.run(&self.launcher, launch, limits, [&mut long_out, &mut long_err], &stop_signal);
         let Ended { output, suspended, .. } = ended.map_err(|error| error.to_string())?;
         if let Some(reason) = suspended {

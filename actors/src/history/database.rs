@@ -196,7 +196,8 @@ fn snapshot(connection: &Connection) -> rusqlite::Result<DatabaseState> {
 fn state(connection: &Connection) -> rusqlite::Result<DatabaseState> {
     let pragma = |name| connection.pragma_query_value(None, name, |row| row.get(0));
     let tables: i64 = connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
-    let (application, version) = (pragma("application_id")?, pragma("user_version")?);
+    let application = pragma("application_id")?;
+    let version = pragma("user_version")?;
     Ok(DatabaseState { application, version, is_empty: tables == 0 && application == 0 && version == 0 })
 }
 

@@ -118,7 +118,8 @@ impl HistoryDb {
             .query_row(number, [configuration], |row| row.get(0))
             .optional()
             .map_err(|source| DatabaseError::of(path, source))?;
-        let (path, configuration) = (path.to_owned(), configuration.to_owned());
+        let path = path.to_owned();
+        let configuration = configuration.to_owned();
         Ok(Some(Self { path, connection, configuration, number, build: 0 }))
     }
 

@@ -77,7 +77,8 @@ impl EngineFiles {
     /// Returns a number that changes whenever the content of a file does, also between runs; `None` if the times of a
     /// file cannot prove that.
     pub fn lasting_stamp(&self) -> Option<u64> {
-        let (mut hasher, now) = (Hasher::new(), unix_nanos());
+        let mut hasher = Hasher::new();
+        let now = unix_nanos();
         for file in &self.0 {
             let metadata = file.metadata().ok()?;
             let changed = nanoseconds(metadata.ctime(), metadata.ctime_nsec());

@@ -65,7 +65,8 @@ mod tests {
             samples in prop::collection::vec(0..u32::MAX, 1..300)
         ) {
             let mean = samples.iter().fold(Mean::default(), |mean, &millis| mean.with(millis));
-            let (least, most) = (*samples.iter().min().unwrap() as f32, *samples.iter().max().unwrap() as f32);
+            let least = *samples.iter().min().unwrap() as f32;
+            let most = *samples.iter().max().unwrap() as f32;
             let got = mean.millis().unwrap();
             prop_assert!(got >= least * 0.999 - 1.0 && got <= most * 1.001 + 1.0);
             prop_assert_eq!(Mean::of(f64::from(got.min(4e9)), i64::from(mean.samples())).samples(), mean.samples());

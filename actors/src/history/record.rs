@@ -31,7 +31,8 @@ impl NewVerdict {
     pub fn of(report: &TestReport, variation: String) -> Self {
         let millis = report.output.as_ref().map(|output| output.duration.min(LONGEST).as_millis() as u32);
         let flaky = report.flaky() && report.attempts().all(|attempt| attempt.changed.is_empty());
-        let (id, result) = (report.id.clone(), report.verdict());
+        let id = report.id.clone();
+        let result = report.verdict();
         Self { id, variation, result, millis, flaky, content: 0 }
     }
 }
@@ -184,7 +185,8 @@ mod tests {
         let runs = |runs: &[(Outcome, u64)]| {
             contents(&runs.iter().map(|&(outcome, build)| (outcome, build, 1)).collect::<Vec<_>>())
         };
-        let (pass, fail) = (Outcome::Pass, Outcome::Fail);
+        let pass = Outcome::Pass;
+        let fail = Outcome::Fail;
         assert!(!contents(&[(pass, 1, 1), (fail, 1, 2), (pass, 1, 1)]).is_flaky(), "the test was edited");
         assert!(!contents(&[(pass, 1, 0), (fail, 1, 0)]).is_flaky(), "whether it was edited is not known");
         let flaky = runs(&[(pass, 1), (fail, 1), (pass, 1), (pass, 2)]);

@@ -64,7 +64,8 @@ impl PilotFile {
     /// The address cannot be bound, or the system has no random numbers.
     pub fn listen(address: Option<SocketAddr>) -> io::Result<(SecureListener, Self)> {
         let generate = || Identity::generate().map_err(io::Error::other);
-        let (runner, token) = (generate()?, generate()?);
+        let runner = generate()?;
+        let token = generate()?;
         let bind = |address| SecureListener::bind(address, tls(&runner, token.fingerprint())?);
         let listener = match address {
             Some(address) => bind(address)?,
@@ -72,7 +73,8 @@ impl PilotFile {
                 .or_else(|_| bind((Ipv4Addr::UNSPECIFIED, 0).into()))?,
         };
         let addresses = reachable_at(listener.address()?).iter().map(SocketAddr::to_string).collect();
-        let (runner, token) = (runner.fingerprint().to_string(), token.to_pem().to_string());
+        let runner = runner.fingerprint().to_string();
+        let token = token.to_pem().to_string();
         Ok((listener, Self { addresses, runner, token }))
     }
 
@@ -95,7 +97,8 @@ impl PilotFile {
             Self::read(path).map_err(|source| PilotError::File { path: path.into(), source })?;
         let (results, mut arrived) = unbounded_channel();
         for address in addresses {
-            let (results, tls) = (results.clone(), tls.clone());
+            let results = results.clone();
+            let tls = tls.clone();
             actix_rt::spawn(async move {
                 let result = timeout(CONNECT_TIMEOUT, dial(&address, &tls)).await;
                 // Another address may have won.
@@ -171,8 +174,8 @@ mod tests {
         mode: u32,
     ) -> (Result<(), String>, bool) {
         let here = Some((Ipv4Addr::LOCALHOST, 0).into());
-        let ((listener, mut file), (_, other)) =
-            (PilotFile::listen(here).unwrap(), PilotFile::listen(here).unwrap());
+        let (listener, mut file) = PilotFile::listen(here).unwrap();
+        let (_, other) = PilotFile::listen(here).unwrap();
         change(&mut file, other);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");

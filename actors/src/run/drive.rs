@@ -106,8 +106,10 @@ pub async fn drive(
     let watch = start_watch(&options, &cases, &scheduler, &aggregator)?;
     let peers = options.peers.take().map(|peers| {
         let without_us = if jobs.is_none() { Some(LOCAL) } else { None };
-        let (scheduler, aggregator) = (scheduler.clone(), aggregator.clone());
-        let (cases, watch) = (Arc::clone(&cases), Arc::clone(&watch));
+        let scheduler = scheduler.clone();
+        let aggregator = aggregator.clone();
+        let cases = Arc::clone(&cases);
+        let watch = Arc::clone(&watch);
         Peers::new(peers, &options, cases, watch, scheduler, aggregator, without_us)
     });
     let scratch_dir = scratch::of(&run, options.temp_dir.as_deref());
@@ -301,9 +303,10 @@ fn start_watch(
     scheduler: &Addr<Scheduler>,
     aggregator: &Addr<ResultAggregator>,
 ) -> Result<Arc<InputWatch>, RunError> {
-    let (root, builtin) =
-        (options.root.to_path_buf(), options.builtin.first().map(Into::into).unwrap_or_default());
-    let (aggregator, scheduler) = (aggregator.clone().recipient(), scheduler.clone().recipient());
+    let root = options.root.to_path_buf();
+    let builtin = options.builtin.first().map(Into::into).unwrap_or_default();
+    let aggregator = aggregator.clone().recipient();
+    let scheduler = scheduler.clone().recipient();
     InputWatch::start(options.watch.clone(), root, builtin, Arc::clone(cases), aggregator, scheduler)
         .map_err(|source| RunError::Prepare { what: "start a thread that watches the engine", source })
 }
@@ -317,7 +320,8 @@ struct RunTimer {
 
 impl RunTimer {
     fn send_after(&self, delay: Duration, event: RunEvent) {
-        let (events, paused) = (self.events.clone(), Rc::clone(&self.paused));
+        let events = self.events.clone();
+        let paused = Rc::clone(&self.paused);
         actix_rt::spawn(async move {
             let mut rest = delay;
             while !rest.is_zero() {

@@ -205,7 +205,8 @@ fn a_second_stop_request_kills_stubborn_tests() {
     let (stopping, stop) = mpsc::unbounded_channel();
     let at = move |event: &EventKind| {
         if matches!(event, EventKind::Started { .. }) {
-            let (stopping, begun_file) = (stopping.clone(), begun_file.clone());
+            let stopping = stopping.clone();
+            let begun_file = begun_file.clone();
             std::thread::spawn(move || {
                 while !begun_file.exists() {
                     std::thread::yield_now();

@@ -154,7 +154,8 @@ impl Core {
             core.successors.insert(handover);
         }
         for statement in state.statements {
-            let (issuer, serial) = (statement.issuer(), statement.content().serial);
+            let issuer = statement.issuer();
+            let serial = statement.content().serial;
             if issuer == own_fingerprint {
                 if core.issued.is_none() || serial > core.serial {
                     core.serial = serial;
@@ -326,7 +327,8 @@ impl Core {
         statement: SignedStatement,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        let (issuer, serial) = (statement.issuer(), statement.content().serial);
+        let issuer = statement.issuer();
+        let serial = statement.content().serial;
         if issuer == self.own_fingerprint {
             return self.own_statement(now, &statement, effects);
         }

@@ -37,7 +37,8 @@ impl Core {
     /// Whether it is certain that keeping this valid statement leaves all chains and revocations as they are: it is a renewal, or the
     /// first one of its issuer and approves only keys that are at least as near.
     pub(super) fn changes_no_chain(&self, now: u64, statement: &SignedStatement) -> bool {
-        let (issuer, approvals) = (statement.issuer(), &statement.content().approvals);
+        let issuer = statement.issuer();
+        let approvals = &statement.content().approvals;
         let Some(depth) = self.trusted.depth(&issuer) else { return false };
         let revoked_before = self.held(&issuer).map_or(&[][..], |held| &held.content().revocations);
         if revoked_before != statement.content().revocations {

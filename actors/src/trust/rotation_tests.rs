@@ -84,7 +84,8 @@ fn all_successors_of_a_disputed_or_revoked_key_are_shown_as_such() {
 fn a_dispute_about_any_former_key_is_a_warning() {
     let mut state = Host::with_chain().state();
     let sign = |old, new| Handover::sign(&secret(old), &secret(new));
-    (state.lineage, state.handovers) = (vec![sign(4, 5), sign(5, 0)], vec![sign(4, 7)]);
+    state.lineage = vec![sign(4, 5), sign(5, 0)];
+    state.handovers = vec![sign(4, 7)];
     let core = Core::new(secret(0).verifying_key(), Policy::default(), state);
     assert!(core.takeover_warning().unwrap().contains(&name(4).short()));
 }
@@ -112,7 +113,8 @@ fn a_machine_never_trusts_a_successor_of_its_own_key_and_warns_of_it() {
 
 #[test]
 fn made_up_handovers_do_not_crowd_out_a_real_one() {
-    let (mut host, last) = (Host::with_chain(), secret(7));
+    let mut host = Host::with_chain();
+    let last = secret(7);
     for number in 0..=MOST_REPLACED {
         let mut seed = [99; 32];
         seed[..2].copy_from_slice(&(number as u16).to_be_bytes());

@@ -160,7 +160,8 @@ fn a_renewal_needs_no_search_but_expires_on_time() {
 
 #[test]
 fn only_statements_that_do_not_count_make_room() {
-    let (mut host, mut effects) = (Host::with_chain(), Vec::new());
+    let mut host = Host::with_chain();
+    let mut effects = Vec::new();
     host.statement(NOW, says(1, 2, NOW, &[4]));
     assert!(host.core.held(&name(2)).is_some());
     host.core.shed(NOW, 9, &mut effects);
@@ -484,7 +485,8 @@ proptest! {
                     prop_assert!(!host.core.trusts(&name(n)));
                 }
                 Step::Says { issuer, serial, ago, approvals } => {
-                    let (before, held) = (host.core.trusts(&name(issuer)), host.statements.get(&name(issuer)).cloned());
+                    let before = host.core.trusts(&name(issuer));
+                    let held = host.statements.get(&name(issuer)).cloned();
                     let statement = says(issuer, serial, now - ago, &approvals);
                     host.statement(now, statement.clone());
                     let newer = held.is_none_or(|held| held.content().serial < serial);

@@ -253,7 +253,8 @@ impl TrustStore {
                 self.decide(Decision::Distrusted(*key));
             }
             Effect::Spread(handover) => {
-                let (old, new) = (handover.old(), handover.successor());
+                let old = handover.old();
+                let new = handover.successor();
                 if let Some(left_out) = self.log.pass(Instant::now(), Some(old)) {
                     log::info!(target: "trust", "{old} has handed over to {new}{left_out}");
                 }
@@ -303,7 +304,8 @@ impl TrustStore {
     }
 
     fn tell_own(&self, statement: &SignedStatement) {
-        let (serial, approvals) = (statement.content().serial, statement.content().approvals.len());
+        let serial = statement.content().serial;
+        let approvals = statement.content().approvals.len();
         log::info!(target: "trust", "published statement {serial}, approved keys: {approvals}");
         self.orders.do_send(TrustOrder::Own(ByteBuf::from(statement.bytes())));
         self.decide(Decision::Issued(serial));

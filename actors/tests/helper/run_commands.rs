@@ -172,7 +172,8 @@ impl Cases for Commands {
         let name = Self::name(id);
         let words = usize::try_from(id.0).ok().and_then(|index| self.commands.get(index));
         let Some((program, args)) = words.and_then(|words| words.split_first()) else {
-            let (id, reason) = (name.path(), "the line is empty".into());
+            let id = name.path();
+            let reason = "the line is empty".into();
             return Err(Box::new(Unrunnable { name, id, reason }));
         };
         let program = Program::Shell(Arg::Text(program.clone()));

@@ -38,7 +38,8 @@ impl HourChart {
 /// The part of the last hour that charts show. It grows in steps of five minutes, so that a young daemon's charts are
 /// more than a stroke.
 fn recent(cluster: &Cluster) -> &[Option<Sample>] {
-    let (hour, step) = (&cluster.activities.hour, (5 * 60 / SAMPLE_SECONDS) as usize);
+    let hour = &cluster.activities.hour;
+    let step = (5 * 60 / SAMPLE_SECONDS) as usize;
     &hour[hour.iter().position(Option::is_some).unwrap_or(0) / step * step..]
 }
 

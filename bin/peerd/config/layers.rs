@@ -62,7 +62,8 @@ pub fn help() -> String {
     let mut text = "Settings for --set, peerd.toml and the environment (FLOTILLA_WORK__JOBS=4):".to_owned();
     for section in SECTIONS {
         for option in all(section.options) {
-            let (name, help) = (format!("{}.{}", section.name, option.key()), option.help.trim());
+            let name = format!("{}.{}", section.name, option.key());
+            let help = option.help.trim();
             text.push_str(&format!(
                 "\n  {name:<24}{}",
                 help.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -123,7 +124,8 @@ mod tests {
 
     #[test]
     fn options_come_before_the_environment_and_that_before_the_file() {
-        let (file, variable) = ("[work]\njobs = 1\n", [("FLOTILLA_WORK__JOBS", "2")]);
+        let file = "[work]\njobs = 1\n";
+        let variable = [("FLOTILLA_WORK__JOBS", "2")];
         assert_eq!(jobs(file, &[], &[]), 1);
         assert_eq!(jobs(file, &variable, &[]), 2);
         assert_eq!(jobs(file, &variable, &["work.jobs=3", "work.jobs=4"]), 4);

@@ -26,7 +26,8 @@ pub fn udp(settings: &Discovery) -> Network {
 
 /// All addresses of these peers, given as `host:port`, and one warning for each that has none.
 pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr>, Vec<String>) {
-    let (mut addresses, mut warnings) = (Vec::new(), Vec::new());
+    let mut addresses = Vec::new();
+    let mut warnings = Vec::new();
     let (sender, mut answers) = mpsc::unbounded_channel();
     let mut open = Vec::new();
     for name in peers {

@@ -69,7 +69,9 @@ async fn show(
     std::thread::Builder::new()
         .spawn(move || while keys.send(TopNews::Terminal(event::read())).is_ok() {})?;
     let drawing = async {
-        let (mut screen, mut cluster, mut is_stale) = (TopScreen::default(), None, false);
+        let mut screen = TopScreen::default();
+        let mut cluster = None;
+        let mut is_stale = false;
         while let Some(news) = news.recv().await {
             match news {
                 TopNews::Cluster(latest) => (cluster, is_stale) = (Some(latest), false),
@@ -121,6 +123,7 @@ async fn ask(client: &mut Client, news: UnboundedSender<TopNews>) -> Result<(), 
 }
 
 async fn cluster(client: &mut Client) -> Result<Cluster, AskError> {
-    let (own, peers) = (client.overview().await?, client.peers().await?);
+    let own = client.overview().await?;
+    let peers = client.peers().await?;
     Ok(Cluster::new(unix_seconds(), own, peers, client.activities().await?))
 }

@@ -96,7 +96,9 @@ fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
     let [text, bars] = Layout::vertical([Length(2), Length(2)]).areas(area);
     let now = words::rounded(chart.now).bold() + format!(" {}", chart.of).dim();
     frame.render_widget(Paragraph::new(vec![chart.title.dim().into(), now]), text);
-    let (width, samples, peak) = (usize::from(bars.width), chart.hour.len(), chart.peak().max(1.0));
+    let width = usize::from(bars.width);
+    let samples = chart.hour.len();
+    let peak = chart.peak().max(1.0);
     // Two lines have 16 steps. Zero gets the first one, so that it differs from a gap.
     let column = |at: usize| {
         let part = chart.hour.get(at * samples / width..((at + 1) * samples).div_ceil(width))?;
@@ -194,7 +196,8 @@ fn refused(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
 
 /// Breaks a text between words. A `Paragraph` that wraps would neither indent, nor say how far it can scroll.
 fn wrapped(start: &str, text: &str, width: usize) -> Vec<Line<'static>> {
-    let (mut lines, mut line) = (Vec::new(), start.to_owned());
+    let mut lines = Vec::new();
+    let mut line = start.to_owned();
     for word in text.split_inclusive(' ') {
         if line.width() + word.width() > width {
             lines.push(std::mem::replace(&mut line, " ".repeat(start.len())).into());

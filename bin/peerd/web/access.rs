@@ -103,7 +103,8 @@ pub fn new_login(
         let _ = fs::remove_file(file);
     }
     let login = format!("{}/?token={}", random_word()?, random_word()?);
-    let (url, file) = (format!("{origin}/{login}"), Path::new(LOGINS).join(login_file(&login)));
+    let url = format!("{origin}/{login}");
+    let file = Path::new(LOGINS).join(login_file(&login));
     home.secret(&file, &content(&url))?;
     Ok((url, home.path().join(file)))
 }

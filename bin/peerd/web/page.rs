@@ -119,7 +119,9 @@ fn chart(chart: &HourChart, period: &str) -> Markup {
 /// The SVG paths of a chart's line and of the area below it. Both have gaps where values are missing.
 fn outlines(values: &[Option<f32>], peak: f32) -> (String, String) {
     let height = |value: &f32| 100 - (100.0 * value / peak.max(1.0)) as i32;
-    let (mut line, mut area, mut left) = (String::new(), String::new(), 0);
+    let mut line = String::new();
+    let mut area = String::new();
+    let mut left = 0;
     for stretch in values.split(Option::is_none) {
         if let [Some(first), ..] = stretch {
             let mut path = format!("M{left} {}", height(first));

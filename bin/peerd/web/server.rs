@@ -64,7 +64,8 @@ impl WebServer {
     pub fn start(self, observer: Observer) -> Result<ServerHandle, ServeError> {
         let Self { listener, address, access } = self;
         let site = Data::new(Site { access, feed: Feed::new(observer) });
-        let (shared, seats) = (site.clone(), Seats::default());
+        let shared = site.clone();
+        let seats = Seats::default();
         let server =
             HttpServer::new(move || App::new().app_data(shared.clone()).default_service(web::to(route)))
                 .workers(1)

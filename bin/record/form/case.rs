@@ -144,7 +144,9 @@ impl CaseForm {
         let embedded = || {
             let found = self.embedded_paths.binary_search_by_key(&index, |(index, ..)| *index).ok()?;
             let (_, start, end) = self.embedded_paths[found];
-            let (before, path, after) = (word.get(..start)?, word.get(start..end)?, word.get(end..)?);
+            let before = word.get(..start)?;
+            let path = word.get(start..end)?;
+            let after = word.get(end..)?;
             Some(Arg::Embedded { before: before.into(), path: path.into(), after: after.into() })
         };
         match word.as_str() {

@@ -95,7 +95,9 @@ forms! {
 impl PlacedForm {
     /// Converts the placement of the test with this name.
     pub fn new(Placement { test, position, place, attempt, why }: Placement, name: TestName) -> Self {
-        let (key, test, peer) = (test.into(), name.into(), peer_of(place));
+        let key = test.into();
+        let test = name.into();
+        let peer = peer_of(place);
         let form = Self { key, test, position, attempt, cause: why.word().into(), peer, ..Self::default() };
         match why {
             Why::Next { expected } | Why::Share { expected } => {
@@ -114,7 +116,8 @@ impl PlacedForm {
 
     /// Converts back; `None` if the cause is unknown.
     pub fn into_placement(self) -> Option<Placement> {
-        let (expected, from) = (self.estimate_ns.map(Duration::from_nanos), place_of(self.from_peer));
+        let expected = self.estimate_ns.map(Duration::from_nanos);
+        let from = place_of(self.from_peer);
         let why = match &*self.cause {
             "next" => Why::Next { expected },
             "share" => Why::Share { expected },

@@ -211,7 +211,8 @@ fn notes(summary: &Summary) -> Vec<String> {
         );
     }
     if counts.doubtful > 0 {
-        let (doubtful, are) = (counts.doubtful, if counts.doubtful == 1 { "is" } else { "are" });
+        let doubtful = counts.doubtful;
+        let are = if counts.doubtful == 1 { "is" } else { "are" };
         notes.push(format!(
             "{doubtful} of the unexpected outcomes {are} doubtful: a rule that was not understood may apply."
         ));

@@ -55,7 +55,8 @@ impl Github {
     pub fn new(console: Console, context: Context, step: GithubStep, files: &ReportFiles) -> Self {
         let GithubStep { summary, workspace } = step;
         let summary = summary.map(|path| files.added_to(&path));
-        let (failed, annotations) = (FailedTests::default(), Vec::new());
+        let failed = FailedTests::default();
+        let annotations = Vec::new();
         Self { console, context, workspace, summary, failed, annotations }
     }
 
@@ -88,7 +89,8 @@ impl Github {
         let is_explained = conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
         if !is_explained {
             let level = if conclusion.exit_code == 0 { "warning" } else { "error" };
-            let (title, text) = (conclusion.headline(), data(&conclusion.reasons()));
+            let title = conclusion.headline();
+            let text = data(&conclusion.reasons());
             self.console.command(&format!("::{level} title={title}::{text}"));
         }
         let most = ANNOTATIONS - usize::from(!is_explained);

@@ -101,6 +101,7 @@ fn without_output(report: &TestReport) -> TestReport {
 
 fn drop_streams(report: &mut TestReport) {
     if let Some(output) = &mut report.output {
-        (output.stdout, output.stderr) = (Captured::default(), Captured::default());
+        output.stdout = Captured::default();
+        output.stderr = Captured::default();
     }
 }

@@ -101,7 +101,8 @@ impl PipeReport {
             }
             opened = Self::open(&self.path)?;
         };
-        let (mut pipe, mut rest) = (pipe::Sender::from_file(pipe)?, &self.bytes[..]);
+        let mut pipe = pipe::Sender::from_file(pipe)?;
+        let mut rest = &self.bytes[..];
         while !rest.is_empty() {
             actix_rt::time::timeout(STALL, pipe.write_buf(&mut rest)).await.map_err(|_| no_reader())??;
         }

@@ -59,7 +59,8 @@ mod tests {
     #[test]
     fn a_file_keeps_its_permissions_and_its_links() {
         let dir = tempfile::tempdir().unwrap();
-        let (root, outside) = (dir.path().join("tree"), dir.path().join("outside"));
+        let root = dir.path().join("tree");
+        let outside = dir.path().join("outside");
         let path = |name: &str| root.join(name);
         fs::create_dir(&root).unwrap();
         write(&root, &path("new/a.out"), b"1").unwrap();

@@ -168,7 +168,8 @@ impl Target {
 /// file would be written from its beginning.
 pub(super) fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     let Ok(wanted) = fs::metadata(path) else { return Ok(None) };
-    let (output, errors) = (io::stdout(), io::stderr());
+    let output = io::stdout();
+    let errors = io::stderr();
     for stream in [output.as_fd(), errors.as_fd()] {
         let file = File::from(BorrowedFd::try_clone_to_owned(&stream)?);
         let own = file.metadata()?;
@@ -252,7 +253,8 @@ mod tests {
     #[test]
     fn a_link_stays_and_its_target_is_written() {
         let dir = tempfile::tempdir().unwrap();
-        let (link, target) = (dir.path().join("link"), dir.path().join("target"));
+        let link = dir.path().join("link");
+        let target = dir.path().join("target");
         std::os::unix::fs::symlink("target", &link).unwrap();
         for text in ["made", "replaced"] {
             ReportFile::check(&link).unwrap().write(text.as_bytes()).unwrap();

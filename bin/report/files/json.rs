@@ -242,7 +242,8 @@ impl Reporter for Json {
                     None => self.verdicts.entry(report.verdict()).or_default().add(&report.name),
                 }
                 if let Some(processes) = report.leftovers() {
-                    let (name, variant) = (report.name.path(), report.name.variation());
+                    let name = report.name.path();
+                    let variant = report.name.variation();
                     self.leaks.push(Leak { name, variant, processes });
                 }
                 if let Some(note) = report.changed_note() {

@@ -253,7 +253,8 @@ fn template(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> String
 
 /// Formats the output as one of Node's templates. Lines of the old one that still match stay, with their wildcards.
 fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> String {
-    let (old, root) = (String::from_utf8_lossy(old), root.to_string_lossy());
+    let old = String::from_utf8_lossy(old);
+    let root = root.to_string_lossy();
     let patterns: Vec<_> =
         old.lines().filter_map(|line| Some((line, rules.pattern(line.trim_end()).ok()?))).collect();
     let mut next = 0;

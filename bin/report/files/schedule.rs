@@ -49,7 +49,8 @@ fn line(report: &TestReport, now: SystemTime) -> Option<String> {
         Outcome::Crash => "CRASH",
         Outcome::Fail | Outcome::Timeout | Outcome::Pass => "FAIL",
     };
-    let (path, variant) = (report.name.path(), report.name.variant_and_detail());
+    let path = report.name.path();
+    let variant = report.name.variant_and_detail();
     let path = on_one_line(&path);
     let (start, end) = (seconds(start), seconds(start + output.duration));
     Some(format!("{path} {variant}: {word} ({start}:{end})\n"))

@@ -107,7 +107,8 @@ fn used_of(text: &str) -> Option<f64> {
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
         line.trim().strip_suffix("kB")?.trim().parse().ok()
     };
-    let (total, available) = (kib("MemTotal")?, kib("MemAvailable")?);
+    let total = kib("MemTotal")?;
+    let available = kib("MemAvailable")?;
     (total > 0.0).then(|| (total - available) / total * 100.0)
 }
 
@@ -132,7 +133,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn ten_looks_make_a_line_and_the_rest_one_at_the_end() {
-        let (mut written, mut left) = (Vec::new(), 25);
+        let mut written = Vec::new();
+        let mut left = 25;
         log(&mut written, || {
             left -= 1;
             left > 0

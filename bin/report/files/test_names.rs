@@ -46,7 +46,9 @@ mod tests {
     use super::*;
 
     fn name(name: &str, variant: &str, detail: Option<&str>) -> TestName {
-        let (name, variant, detail) = (name.into(), variant.into(), detail.map(str::to_owned));
+        let name = name.into();
+        let variant = variant.into();
+        let detail = detail.map(str::to_owned);
         TestName { suite: "s".into(), name, variant, detail }
     }
 

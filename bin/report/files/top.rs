@@ -143,7 +143,8 @@ mod tests {
     #[test]
     fn the_largest_are_kept_by_either_measure_and_earlier_ones_first() {
         let context = Context::for_tests();
-        let (mut resident, mut addresses) = (Top::resident(2, Record::top), Top::addresses(3, Record::top));
+        let mut resident = Top::resident(2, Record::top);
+        let mut addresses = Top::addresses(3, Record::top);
         for millis in [5, 25, 9, 1, 15] {
             resident.note(&report(millis), &context);
             addresses.note(&report(millis), &context);

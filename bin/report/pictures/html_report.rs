@@ -77,7 +77,8 @@ impl HtmlReport {
         let mut rows = PageRows::new(self.tests);
         let evidence =
             self.evidence.iter().filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
-        let ((tone, text), warning) = (headline(&end, &about), warning(&end, &about));
+        let (tone, text) = headline(&end, &about);
+        let warning = warning(&end, &about);
         let facts = builds(&self.header).chain(about.facts).filter(|(_, value)| !value.is_empty());
         let mut data = json!({
             "run": shown(&about.title),
@@ -112,7 +113,8 @@ impl HtmlReport {
             self.messages.insert(message.clone());
         }
         let verdict = if report.flaky() { "FLAKY" } else { report.verdict().as_str() };
-        let (id, name) = (Some(report.test), report.name.clone());
+        let id = Some(report.test);
+        let name = report.name.clone();
         self.tests.push(PageTest { id, name, category: category(report), verdict, message });
     }
 }
@@ -238,6 +240,7 @@ fn conformance(scores: &Scores) -> Option<Value> {
     let total = Some(scores.total()).filter(|total| total.tests > 0)?;
     let editions: Value =
         scores.editions().iter().map(|(edition, score)| row(&edition.to_string(), score)).collect();
-    let (areas, features) = (rows(&scores.areas(2)), rows(scores.features()));
+    let areas = rows(&scores.areas(2));
+    let features = rows(scores.features());
     Some(json!({"total": row("all", &total), "areas": areas, "editions": editions, "features": features}))
 }

@@ -54,7 +54,8 @@ pub fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
     seen.sort_by_key(|one| (one.span.start, one.ended));
     let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
     // The slots by the reported end of their last attempts, and by the latest possible one.
-    let (mut by_report, mut by_end) = (BTreeSet::new(), BTreeSet::new());
+    let mut by_report = BTreeSet::new();
+    let mut by_end = BTreeSet::new();
     for one in seen {
         // A slot whose end was reported is surely free, and the last one to report is the one that goes on.
         let reported = by_report.range(..=(one.span.start, usize::MAX)).next_back();

@@ -31,7 +31,8 @@ fn the_trace_of_a_run() {
 fn the_data_of_a_page() {
     let mut report = HtmlReport::new(Context::for_tests(), timeline(), None);
     recorded::play(&mut report, StopReason::Interrupted);
-    let (title, state) = ("run 1".into(), RunState::Finished);
+    let title = "run 1".into();
+    let state = RunState::Finished;
     let about = AboutRun { title, facts: Vec::new(), state, changes: None };
     let file = report.file(&Known, about).unwrap();
     let data = file.lines().find(|line| line.contains(r#"id="data""#)).unwrap();
@@ -61,7 +62,8 @@ fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
 }
 
 fn started_on_bob() -> EventKind {
-    let (name, place) = (recorded::case("a").name, Place::Peer("bob".into()));
+    let name = recorded::case("a").name;
+    let place = Place::Peer("bob".into());
     EventKind::Started { test: CaseId(1), name, place, timeout: Duration::MAX }
 }
 

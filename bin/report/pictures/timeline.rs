@@ -147,7 +147,9 @@ impl Timeline {
     }
 
     fn result(&mut self, report: &TestReport) {
-        let (test, duration, ended) = (report.test, report.duration(), self.now);
+        let test = report.test;
+        let duration = report.duration();
+        let ended = self.now;
         if self.open.get(&test).is_some_and(|open| open.place != report.place) {
             self.abandon(test);
         }
@@ -157,7 +159,8 @@ impl Timeline {
         }
         // The starts of confirmations and of second copies are not reported.
         let start = started.unwrap_or(ended.saturating_sub(duration));
-        let (name, verdict) = (report.name.clone(), Some(report.verdict()));
+        let name = report.name.clone();
+        let verdict = Some(report.verdict());
         let span = Span { test, name, start, duration, verdict, times: report.times };
         self.machine(report.place.peer()).spans.push(SeenSpan { span, ended });
     }
@@ -214,7 +217,8 @@ impl Reporter for Timeline {
         match &event.kind {
             EventKind::Started { test, name, place, .. } => {
                 self.abandon(*test);
-                let (duration, times) = (Duration::ZERO, Times::default());
+                let duration = Duration::ZERO;
+                let times = Times::default();
                 let span =
                     Span { test: *test, name: name.clone(), start: now, duration, verdict: None, times };
                 self.machine(place.peer()).started.push(*test);

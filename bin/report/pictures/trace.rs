@@ -37,7 +37,8 @@ fn naming(what: &str, name: &str) -> Value {
 }
 
 fn of_mark(mark: &TrackMark) -> Value {
-    let (name, start) = (shown(&mark.text), micros(mark.start));
+    let name = shown(&mark.text);
+    let start = micros(mark.start);
     match mark.kind {
         MarkKind::Transfer => {
             json!({"ph": "X", "cat": mark.kind, "name": name, "ts": start, "dur": micros(mark.end) - start})
@@ -53,9 +54,11 @@ fn of_span(span: &Span) -> Value {
         None => "uncounted",
     };
     let args = span.verdict.map_or(json!({}), |verdict| {
-        let (queued, transfer) = (micros(span.times.queued), micros(span.times.transfer));
+        let queued = micros(span.times.queued);
+        let transfer = micros(span.times.transfer);
         json!({"verdict": verdict.as_str(), "queued_us": queued, "transfer_us": transfer})
     });
-    let (name, start) = (shown(&span.name.to_string()), micros(span.start));
+    let name = shown(&span.name.to_string());
+    let start = micros(span.start);
     json!({"ph": "X", "cat": category, "name": name, "ts": start, "dur": micros(span.end()) - start, "args": args})
 }

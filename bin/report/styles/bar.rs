@@ -41,7 +41,9 @@ impl Bar {
         context: Context,
         size: fn() -> (usize, usize),
     ) -> Self {
-        let (frame, estimate, sending) = (Frame::default(), Estimate::default(), Sending::default());
+        let frame = Frame::default();
+        let estimate = Estimate::default();
+        let sending = Sending::default();
         Self { console, context, frame, estimate, sending, size, shown: || true }
     }
 

@@ -50,8 +50,10 @@ pub fn bar_lines(
 /// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, without what does not fit.
 fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> String) -> String {
     let RunStatus { elapsed, stats, peers, .. } = state.status;
-    let (finished, all) = (stats.counts.finished(), stats.listed);
-    let (clock, numbers) = (clock(*elapsed), format!("{finished}/{all}"));
+    let finished = stats.counts.finished();
+    let all = stats.listed;
+    let clock = clock(*elapsed);
+    let numbers = format!("{finished}/{all}");
     let mut line = if room + 1 >= VERY_NARROW { format!("{clock} {numbers}") } else { numbers.clone() };
     let mut width = line.len();
     if room + 1 >= NARROW {
@@ -140,7 +142,8 @@ mod tests {
     }
 
     fn drawn(status: &RunStatus, size: (usize, usize)) -> String {
-        let (left, sending) = (Some(Duration::from_secs(27)), None);
+        let left = Some(Duration::from_secs(27));
+        let sending = None;
         let lines = bar_lines(&BarState { status, left, sending }, size, |_, text| text.to_owned());
         lines.join("\n")
     }

@@ -64,7 +64,8 @@ impl Tap {
         match end.conclusion().incomplete_because() {
             Some(gaps) => {
                 // Some readers, such as tap2junit, look only at test points.
-                let (number, gaps) = (self.done + 1, on_one_line(&gaps));
+                let number = self.done + 1;
+                let gaps = on_one_line(&gaps);
                 self.add(&format!("not ok {number} every test has a verdict\nBail out! {gaps}\n"));
             }
             None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
@@ -108,7 +109,8 @@ fn test_point(number: u64, report: &TestReport, flaky_fails: bool) -> String {
         }
         None => String::new(),
     };
-    let (status, millis) = (if is_ok { "ok" } else { "not ok" }, report.duration().as_secs_f64() * 1000.0);
+    let status = if is_ok { "ok" } else { "not ok" };
+    let millis = report.duration().as_secs_f64() * 1000.0;
     let details = match report.failed_attempts().next() {
         _ if is_excused => details("flaky", report),
         _ if !report.as_expected => details("fail", report),

@@ -106,6 +106,7 @@ fn line(report: &TestReport) -> String {
     let changed = report.changed_note().map(|note| format!("; {note}")).unwrap_or_default();
     let shortcut = report.shortcut().map(|it| format!("; {}", it.as_str())).unwrap_or_default();
     let path = report.name.path();
-    let (name, variant) = (on_one_line(&path), report.name.variant_and_detail());
+    let name = on_one_line(&path);
+    let variant = report.name.variant_and_detail();
     format!("{name} {variant}: {verdict}{place}{reason}{left}{changed}{shortcut}")
 }

@@ -134,8 +134,8 @@ impl TestAnswer {
             }
         }
         if self.results.len() > MOST_DETAILED {
-            let (all, unexpected) =
-                (self.results.len(), self.results.iter().filter(|one| one.unexpected).count());
+            let all = self.results.len();
+            let unexpected = self.results.iter().filter(|one| one.unexpected).count();
             sheet.line(&format!(
                 "{all} results, {unexpected} unexpected; for details, ask for 'TEST (VARIANT)' or use --json"
             ));

@@ -161,7 +161,8 @@ impl<'a> TestSearch<'a> {
             tests.entry(shared.to_owned()).or_default().push(one);
         }
         for repeats in tests.into_values() {
-            let (failed, all) = (repeats.iter().filter(|one| one.unexpected).count(), repeats.len());
+            let failed = repeats.iter().filter(|one| one.unexpected).count();
+            let all = repeats.len();
             repeats
                 .into_iter()
                 .for_each(|one| one.failed_repeats = (1..all).contains(&failed).then_some((failed, all)));
@@ -188,7 +189,8 @@ impl<'a> TestSearch<'a> {
     }
 
     fn finding(&self, name: &TestName, verdict: &'static str, reason: Option<String>) -> Finding {
-        let (run, commit) = (self.run.to_owned(), self.commit.map(String::from));
+        let run = self.run.to_owned();
+        let commit = self.commit.map(String::from);
         Finding {
             name: name.to_string(),
             id: None,

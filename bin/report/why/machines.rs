@@ -76,7 +76,8 @@ impl PeerStory {
                 self.waits("it joined, but returned no results");
                 self.joined.get_or_insert(at);
                 self.bytes_sent = self.bytes_sent.saturating_add(*sent);
-                (self.is_here, self.prepared) = (true, since.unwrap_or(at)..at);
+                self.is_here = true;
+                self.prepared = since.unwrap_or(at)..at;
             }
             PeerPart::Out { reason } => {
                 self.waits(reason);
@@ -172,8 +173,8 @@ impl MachineParts {
 
     /// Adds a table of the machines that took part, and what went wrong with any.
     pub fn write(&self, sheet: &mut Sheet) {
-        let (local, joined) =
-            (Place::Local.to_string(), || self.peers.iter().filter(|(_, peer)| peer.joined.is_some()));
+        let local = Place::Local.to_string();
+        let joined = || self.peers.iter().filter(|(_, peer)| peer.joined.is_some());
         let width = joined().map(|(name, _)| name.chars().count()).fold(local.len(), usize::max).min(60);
         let mut line = |name: &str, cells: &[String]| {
             let cells: String = cells.iter().map(|cell| format!(" {cell:>11}")).collect();

@@ -135,7 +135,8 @@ fn median(runs: &[Showing], counts: &dyn Fn(&Showing) -> bool) -> Option<f64> {
 
 /// Compares with the same machine first: if the test was faster there too, the machine is not the explanation.
 fn slow(earlier: &[Showing], now: &Showing) -> Option<String> {
-    let (took, place) = (now.duration?, machine(now.peer.as_ref()));
+    let took = now.duration?;
+    let place = machine(now.peer.as_ref());
     [(true, "before"), (false, "on other machines")].into_iter().find_map(|(same, than)| {
         let usual = median(earlier, &|one| one.verdict == now.verdict && (one.peer == now.peer) == same)?;
         (usual > 0.0 && took >= SLOWER * usual && took - usual >= NOISE)
@@ -179,7 +180,8 @@ mod tests {
 
     #[test]
     fn a_peer_is_not_blamed_for_a_test_that_was_fast_there_before() {
-        let (here, bob) = (|secs| ("PASS", None, secs), |secs| ("PASS", Some("bob"), secs));
+        let here = |secs| ("PASS", None, secs);
+        let bob = |secs| ("PASS", Some("bob"), secs);
         let slow = |runs: &[_]| past(runs).slow.unwrap_or_default();
         assert_eq!(
             slow(&[here(1.0), bob(3.0), bob(3.0)]),

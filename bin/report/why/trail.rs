@@ -144,7 +144,8 @@ impl fmt::Display for TimeSpent {
             ("judged", if self.judged < 0.001 { 0.0 } else { self.judged }, self.sent == 0.0),
         ];
         let times = parts.map(|(_, secs, _)| secs);
-        let (all, most) = (times.iter().sum::<f64>(), times.into_iter().fold(f64::MIN_POSITIVE, f64::max));
+        let all = times.iter().sum::<f64>();
+        let most = times.into_iter().fold(f64::MIN_POSITIVE, f64::max);
         let shown =
             parts.into_iter().filter(|(_, secs, always)| *always || *secs > 0.0).map(|(name, secs, _)| {
                 let share =

@@ -60,7 +60,8 @@ impl Difference {
             let had_failed =
                 old.flaky.contains(test) || matches!(before, Seen::Verdict(it) if it.is_failure());
             if new.flaky_fails && new.flaky.contains(test) && !had_failed {
-                let (test, before) = (test.clone(), words(&before));
+                let test = test.clone();
+                let before = words(&before);
                 difference.newly_failing.push(ChangedTest { test, before, now: "flaky".into() });
             } else {
                 difference.add(test, before, new.seen(test));
@@ -229,8 +230,8 @@ mod tests {
 
     #[test]
     fn gaps_in_older_files_are_not_guessed() {
-        let (old, new) =
-            (["a FAIL", "b PASS", "c FAIL", "d XFAIL"], ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"]);
+        let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
+        let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
         for telling in [Telling::Nothing, Telling::ThatTheyRan] {
             let difference = Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
             let before = if telling == Telling::Nothing { "as expected or not run" } else { "as expected" };
@@ -258,11 +259,13 @@ mod tests {
                 let telling = if tells { Telling::Outcomes } else { Telling::ThatTheyRan };
                 results(telling, &tests.iter().map(String::as_str).collect::<Vec<_>>())
             };
-            let (old, new) = (made(&old, telling.0), made(&new, telling.1));
+            let old = made(&old, telling.0);
+            let new = made(&new, telling.1);
             let same = Difference::between(&old, &old);
             prop_assert!(same.newly_failing.is_empty() && same.newly_passing.is_empty());
             prop_assert!(same.not_run_any_more.is_empty() && same.new_tests.is_empty());
-            let (there, back) = (Difference::between(&old, &new), Difference::between(&new, &old));
+            let there = Difference::between(&old, &new);
+            let back = Difference::between(&new, &old);
             let failing_now = |one: &&ChangedTest| one.before == "not run";
             let failing = back.newly_failing.iter().filter(failing_now).map(|one| one.test.clone());
             let mut new: Vec<NamedTest> = back.new_tests.iter().cloned().chain(failing).collect();

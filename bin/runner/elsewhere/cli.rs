@@ -72,7 +72,8 @@ impl ElsewhereOptions {
 
     /// Returns warnings about those that have no effect with these settings.
     pub fn warnings(&self, launch: &LaunchTable, remote: &RemoteTable) -> Vec<String> {
-        let (no_slurm, no_remote) = (launch.slurm.pilots == 0, remote.url.is_none());
+        let no_slurm = launch.slurm.pilots == 0;
+        let no_remote = remote.url.is_none();
         let idle = [
             ("--slurm-args", no_slurm && !self.slurm_args.is_empty(), "--slurm"),
             ("--slurm-listen", no_slurm && self.slurm_listen.is_some(), "--slurm"),

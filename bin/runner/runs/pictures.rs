@@ -106,7 +106,8 @@ fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
 /// Finds the run to compare with. The same command line comes first: runs in between often are of a few tests only.
 fn predecessor(place: &RecordPlace, reader: &RunReader) -> Option<RunReader> {
     let own = reader.number().filter(|_| reader.state() == RunState::Finished)?;
-    let (store, info) = (place.store().ok()?, reader.info());
+    let store = place.store().ok()?;
+    let info = reader.info();
     let ended =
         store.numbers().ok()?.into_iter().filter(|number| *number < own && store.brief(*number).is_some());
     ended

@@ -207,7 +207,8 @@ impl ReplayArgs {
     }
 
     fn reporters(&self, reader: &RunReader, files: &mut ReportFiles) -> Result<ReplayReporters, RunsError> {
-        let ((settings, control), special) = (&self.of_run(), &Special::default());
+        let (settings, control) = &self.of_run();
+        let special = &Special::default();
         let repeats = repeats(reader.header().rounds);
         let (shows, reported) = reporters::shown(settings, repeats);
         let context = &Context { shows, reported, ..Context::of_record(reader) };
@@ -234,7 +235,8 @@ impl ReplayArgs {
             if !flotilla_suites::expectations::may_be_plain_list(path) {
                 return Err(AppError::NoListName(path.clone()).into());
             }
-            let (old, find) = (OldList::replaced(path, context), Box::new(|_: &_| BTreeMap::new()));
+            let old = OldList::replaced(path, context);
+            let find = Box::new(|_: &_| BTreeMap::new());
             last.push(Box::new(Expectations::new(files.file(path)?, old, find, cases)));
         }
         last.extend(reporters::of_logs(settings, control, false, files)?);

@@ -18,7 +18,8 @@ pub fn cause(
     test: &AskedTest,
     tree: Option<&TodaysTree>,
 ) -> Option<String> {
-    let (info, builds) = (run.info(), run.header().builds);
+    let info = run.info();
+    let builds = run.header().builds;
     let Some(build) = builds.first() else { return Some("the run ended before any test started".into()) };
     if let Some(variant) = test.variation.as_ref().and_then(|variation| variation.split(',').next())
         && !builds.iter().flat_map(|build| &build.variants).any(|selected| selected == variant)

@@ -124,7 +124,8 @@ impl Inquiry {
     }
 
     fn about_machines(&self) -> Result<MachinesAnswer, RunsError> {
-        let (mut reader, mut machines) = (self.named_or_last()?, MachineParts::default());
+        let mut reader = self.named_or_last()?;
+        let mut machines = MachineParts::default();
         reader.play(&mut |event| machines.event(event))?;
         Ok(MachinesAnswer { run: records::label(&reader), machines })
     }
@@ -235,6 +236,8 @@ fn add_run(
     let (mut results, machines) = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);
     results.iter_mut().for_each(|finding| finding.recall(&earlier));
-    (answer.run, answer.results, answer.machines) = (Some(records::label(reader)), results, Some(machines));
+    answer.run = Some(records::label(reader));
+    answer.results = results;
+    answer.machines = Some(machines);
     Ok(())
 }

@@ -90,7 +90,8 @@ pub fn older_changes(
         let is_news = results.is_empty()
             || results.iter().any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
         let before = record.changed_from.filter(|_| is_news && test.includes(&variation))?;
-        let (now, since) = (record.last.outcome, date(record.last_change));
+        let now = record.last.outcome;
+        let since = date(record.last_change);
         Some(format!("({variation}) {now} since {since}, {before} before that (from the history)"))
     };
     let kept = history.tests(configuration, |kept| Name::of(&kept.id).path == test.path)?;
@@ -99,7 +100,8 @@ pub fn older_changes(
 
 /// Reads a run to its end, and returns what it says about a test and about its machines.
 pub fn search(reader: &mut RunReader, test: &AskedTest) -> Result<(Vec<Finding>, MachineParts), RecordError> {
-    let (run, cases) = (label(reader), reader.cases());
+    let run = label(reader);
+    let cases = reader.cases();
     let mut search = TestSearch::new(test, &run.name, run.commit.as_deref(), deciding_options(reader));
     reader.play(&mut |event| search.event(event, &*cases))?;
     Ok(search.finish())
@@ -132,6 +134,7 @@ pub fn nearest_test(mut reader: RunReader, text: &str) -> Option<String> {
         }
     }
     names.extend(reader.cases().skipped_tests().map(|skipped| skipped.name.path()));
-    let (names, end) = (|| names.iter().map(String::as_str), format!("/{text}"));
+    let names = || names.iter().map(String::as_str);
+    let end = format!("/{text}");
     names().find(|name| name.ends_with(&end)).or_else(|| nearest(text, names())).map(String::from)
 }

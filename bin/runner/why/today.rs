@@ -87,9 +87,8 @@ impl TodaysTree {
             let (products, options) = open(cli, text, may_run_commands)?;
             Ok(Self { products, options, taken: words(true).collect(), dropped: words(false).collect() })
         };
-        let (is_own, any) = (run.is_some_and(RunReader::is_own), |harmless| {
-            options.iter().any(|one| one.is_harmless == harmless)
-        });
+        let is_own = run.is_some_and(RunReader::is_own);
+        let any = |harmless| options.iter().any(|one| one.is_harmless == harmless);
         // Tests in the sandbox can change the record.
         let is_sandboxed =
             options.iter().any(|one| one.words == ["--sandbox"]) || typed.iter().any(|it| it == "--sandbox");

@@ -103,7 +103,8 @@ pub fn survey<E: From<SurveyError>>(
     let mut known: BTreeMap<Digest, Option<Arc<Directory>>> = BTreeMap::new();
     let mut missing = BTreeSet::new();
     let mut found = Survey::default();
-    let (mut paths, mut files) = (0, Vec::new());
+    let mut paths = 0;
+    let mut files = Vec::new();
     let mut ahead = vec![(Vec::new(), 0, root)];
     while let Some((path, depth, digest)) = ahead.pop() {
         let directory = match known.get(&digest) {

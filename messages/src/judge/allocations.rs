@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn three_runs_alike_pass() {
-        let (a, b) = ("x\n### Allocations = 1\ny\n", "### Allocations = 2\n");
+        let a = "x\n### Allocations = 1\ny\n";
+        let b = "### Allocations = 2\n";
         assert_eq!(judged(true, &[a, a]), None);
         assert_eq!(judged(true, &[a, a, a]), Some((Outcome::Pass, 3)));
         assert_eq!(judged(true, &[a, b, a]), Some((Outcome::Fail, 2)));

@@ -262,7 +262,8 @@ fn pattern_failure(
     printed: &Printed<'_>,
     checks: &Checks,
 ) -> Result<Option<String>, TooLong> {
-    let (what, patterns) = (stream.name(), checks.patterns(stream));
+    let what = stream.name();
+    let patterns = checks.patterns(stream);
     let unusable = |pattern: &String, why| Some(format!("cannot use the pattern {pattern:?}: {why}"));
     for pattern in &patterns.required {
         match compile(pattern) {

@@ -172,7 +172,8 @@ impl<'a> Compared<'a> {
     fn hunk(&self, ops: &[DiffOp]) -> Vec<String> {
         let (Some(first), Some(last)) = (ops.first(), ops.last()) else { return Vec::new() };
         let place = |range: Range<usize>| {
-            let (start, length) = (range.start + self.skipped, range.len());
+            let start = range.start + self.skipped;
+            let length = range.len();
             match length {
                 0 => format!("{start},0"),
                 1 => format!("{}", start + 1),
@@ -237,7 +238,8 @@ mod tests {
 
     fn text(by_line: bool) -> Judge {
         let compare = Some(Compare { stream: Stream::Stdout, by_line });
-        let (stdout, stderr) = (Patterns::default(), Patterns::default());
+        let stdout = Patterns::default();
+        let stderr = Patterns::default();
         Judge::Checks(Checks {
             exit: ExitRule::Any,
             compare,
@@ -364,7 +366,8 @@ mod tests {
                         let body = found.lines().skip(3).filter(|line| !line.starts_with("@@"));
                         body.filter(|line| line.starts_with(signs)).map(|line| line[1..].to_owned()).collect::<Vec<_>>()
                     };
-                    let (minus, plus) = (side([' ', '-']), side([' ', '+']));
+                    let minus = side([' ', '-']);
+                    let plus = side([' ', '+']);
                     let has = |whole: &[String], part: &[String]| {
                         let mut rest = whole.iter();
                         part.iter().all(|line| rest.any(|other| other == line))

@@ -57,7 +57,8 @@ pub(super) fn failure(
 /// A sound harness throws too, when the test calls it. Such an error has the test in its stack, or it has no stack, as a
 /// `Test262Error`. Without a stack, only a `SyntaxError` is known to be the harness's own: it comes from the parser.
 fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
-    let (report, kind) = (captures.get_match(), captures.get(1)?);
+    let report = captures.get_match();
+    let kind = captures.get(1)?;
     let file = harness_file(report.as_str().lines().last()?)?;
     let mut frames = text[report.end()..].lines().filter(|line| line.starts_with("    at ")).peekable();
     let is_known = frames.peek().is_some() || kind.as_str() == "SyntaxError";

@@ -192,8 +192,8 @@ proptest! {
         let whole = ended(code, Captured::whole(stdout.clone()), Captured::whole(stderr.clone()));
         let kept = judge(&judge_, &whole, Some(&expected));
         let mut judging = Judging::new(&judge_, Some(&expected));
-        let (stdout, stderr) =
-            (pass(&mut judging.stdout, &stdout, &lengths), pass(&mut judging.stderr, &stderr, &lengths));
+        let stdout = pass(&mut judging.stdout, &stdout, &lengths);
+        let stderr = pass(&mut judging.stderr, &stderr, &lengths);
         prop_assert_eq!(judging.judge(&ended(code, stdout, stderr)), Some(kept));
     }
 }

@@ -186,8 +186,8 @@ mod tests {
 
     #[test]
     fn a_skip_is_found_in_output_that_is_too_long_to_keep() {
-        let (rules, text) =
-            (Judge::Node(NodeJudge::default()), "x\n".repeat(99) + "1..0 # Skipped: far\nx\nx\n");
+        let rules = Judge::Node(NodeJudge::default());
+        let text = "x\n".repeat(99) + "1..0 # Skipped: far\nx\nx\n";
         let mut judging = Judging::new(&rules, None);
         judging.stdout.read(text.as_bytes());
         let mut output = printed(&text, Exit::Code(0));

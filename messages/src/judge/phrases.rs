@@ -38,7 +38,8 @@ mod tests {
     fn what_is_said_decides() {
         let why = |stdout: &str, code| {
             let stdout = Captured::whole(stdout);
-            let (required, forbidden) = (["All run.".into()], ["FAIL:".into()]);
+            let required = ["All run.".into()];
+            let forbidden = ["FAIL:".into()];
             failure(Exit::Code(code), &Printed::new(&stdout, None), &required, &forbidden).unwrap()
         };
         assert_eq!(why("x\nAll run.\n", 0), None);

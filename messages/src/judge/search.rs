@@ -129,7 +129,10 @@ impl Search {
             .ok()?;
         let mut cache = automaton.create_cache();
         let state = automaton.start_state_forward(&mut cache, &Input::new("")).ok()?;
-        let (status, window, end, excerpt) = (Status::Open, None, None, None);
+        let status = Status::Open;
+        let window = None;
+        let end = None;
+        let excerpt = None;
         Some(Self { pattern, multi_line, automaton, cache, state, status, window, end, excerpt })
     }
 
@@ -150,7 +153,8 @@ impl Search {
         if self.status == Status::Unreadable
             && let Some(window) = WindowSearch::new(&self.pattern, self.multi_line, recent, before == 0)
         {
-            (self.status, self.end) = (Status::Open, None);
+            self.status = Status::Open;
+            self.end = None;
             self.window = Some(Box::new(window));
         }
     }
@@ -158,7 +162,9 @@ impl Search {
     /// Notes the first match of the window.
     fn found(&mut self, found: Option<(String, usize)>, at: u64) {
         if found.is_some() {
-            (self.status, self.end, self.excerpt) = (Status::Decided, Some(at), found);
+            self.status = Status::Decided;
+            self.end = Some(at);
+            self.excerpt = found;
         }
     }
 

@@ -329,7 +329,8 @@ mod tests {
         asynchronous: bool,
         uncaught: &Uncaught,
     ) -> Option<String> {
-        let (negative, uncaught) = (negative.cloned(), uncaught.clone());
+        let negative = negative.cloned();
+        let uncaught = uncaught.clone();
         let by = Judge::Test262 { negative, asynchronous, uncaught, harness: HarnessReport::Silent };
         judge(&by, output, None).why
     }

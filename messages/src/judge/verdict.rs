@@ -51,7 +51,8 @@ impl<'a> Judging<'a> {
         // A missing expected file is detected before the test starts.
         let expected = expected.unwrap_or_default();
         let long = |stream| LongStream { judge, expected, stream, watcher: None };
-        let (stdout, stderr) = (long(Stream::Stdout), long(Stream::Stderr));
+        let stdout = long(Stream::Stdout);
+        let stderr = long(Stream::Stderr);
         let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
         Self { judge, expected, allocations, stdout, stderr }
     }

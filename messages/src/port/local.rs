@@ -145,7 +145,8 @@ pub struct Exclusion {
 impl Exclusion {
     /// Returns that of a test; `None` if it may run beside any others. `isolated`: it gets a network namespace.
     pub fn of(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
-        let (max_heavy, serial) = (case.heavy.then_some(max_heavy), case.serial && !isolated);
+        let max_heavy = case.heavy.then_some(max_heavy);
+        let serial = case.serial && !isolated;
         Some(Self { max_heavy, group: case.group.clone(), serial }).filter(|it| *it != Self::default())
     }
 }

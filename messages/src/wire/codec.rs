@@ -159,7 +159,8 @@ impl Codec {
 /// Returns what makes snappy of this many bytes that follow it, at least one: their number as a varint, and the tag of a
 /// literal with a length of four bytes (snappy's `format_description.txt`, 1 and 2.1).
 fn start_of_literal(size: u32) -> Vec<u8> {
-    let (mut start, mut rest) = (Vec::new(), size);
+    let mut start = Vec::new();
+    let mut rest = size;
     while rest >= 0x80 {
         start.push(rest as u8 | 0x80);
         rest >>= 7;
@@ -193,7 +194,8 @@ mod tests {
         let zeros = vec![0; 50_000];
         for (parts, is_left) in [([&zeros, &noise, &zeros], true), ([&noise, &zeros, &noise], false)] {
             let message = serde_bytes::ByteBuf::from(parts.map(Vec::as_slice).concat());
-            let (mut codec, mut frame) = (Codec::new(Limits::ESTABLISHED), BytesMut::new());
+            let mut codec = Codec::new(Limits::ESTABLISHED);
+            let mut frame = BytesMut::new();
             codec.encode(&message, &mut frame).unwrap();
             assert_eq!(frame.len() > message.len(), is_left);
             assert!(codec.decode(&mut frame).unwrap() == Some(message));

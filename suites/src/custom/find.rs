@@ -124,7 +124,9 @@ impl TestListing<'_> {
         ];
         let is_suites = self.test_dir.path() == self.opening.dir.path();
         let mut seen: HashMap<String, String> = HashMap::new();
-        let (mut twice, mut unnamed, mut dangling) = (None, None, None);
+        let mut twice = None;
+        let mut unnamed = None;
+        let mut dangling = None;
         let visit = |file: FoundFile<'_>| {
             let path = file.name;
             if is_suites && own.iter().any(|own| own == path) || exclude.is_match(path) {

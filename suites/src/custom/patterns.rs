@@ -27,8 +27,9 @@ impl FilePatterns {
     /// # Errors
     /// An invalid pattern.
     pub fn read(value: &OneOrMany) -> Result<Self, Problem> {
-        let (mut files, mut above, mut whole) =
-            (GlobSetBuilder::new(), GlobSetBuilder::new(), GlobSetBuilder::new());
+        let mut files = GlobSetBuilder::new();
+        let mut above = GlobSetBuilder::new();
+        let mut whole = GlobSetBuilder::new();
         for item in &value.texts {
             let text = item.get_ref();
             let invalid = |error: globset::Error| Problem::new(item.span().start, error.kind().to_string());

@@ -187,7 +187,8 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
         let Some(end) = end else {
             return Err((here, "unmatched brace; double it if it is meant literally".into()));
         };
-        let (whole, name) = (&here[..=end], &here[1..end]);
+        let whole = &here[..=end];
+        let name = &here[1..end];
         let hole = HOLES.iter().find(|(known, _)| *known == name).map(|(_, hole)| *hole);
         let hole = hole.filter(|hole| allowed.contains(hole)).ok_or_else(|| {
             let known = || allowed.iter().map(|hole| hole.name());

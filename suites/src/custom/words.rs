@@ -16,7 +16,8 @@ use super::template::{Allowed, Template};
 pub fn command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<Template, Problem> {
     let mut words: Vec<(usize, String)> = Vec::new();
     for item in &value.texts {
-        let (start, whole) = (item.span().start, item.get_ref());
+        let start = item.span().start;
+        let whole = item.get_ref();
         if value.is_list {
             words.push((start, whole.clone()));
         } else {

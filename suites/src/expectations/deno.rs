@@ -41,7 +41,8 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
     let parsed = parse_to_ast(text, &CollectOptions::default(), &ParseOptions::default())
         .map_err(|error| Problem::new(error.range().start, error.kind().to_string()))?;
     let tests = parsed.value.as_ref().and_then(|all| all.as_object()?.get_object("tests"));
-    let (mut line, mut counted) = (1, 0);
+    let mut line = 1;
+    let mut counted = 0;
     for test in &tests.ok_or_else(|| Problem::new(0, "expected an object with the key \"tests\""))?.properties
     {
         line += text.get(counted..test.start()).unwrap_or_default().matches('\n').count();
@@ -50,7 +51,8 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
         let mut skipped = false;
         for key in &object(&test.value)?.properties {
             if !apply(key, &mut entry, &mut skipped)? {
-                let (path, name) = (file.path.display(), key.name.as_str());
+                let path = file.path.display();
+                let name = key.name.as_str();
                 file.warnings.push(format!("{path}:{line}: unknown key '{name}'"));
             }
         }

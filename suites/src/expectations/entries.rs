@@ -178,7 +178,8 @@ impl EntryFile {
 
     /// Creates a file without entries.
     pub fn new(path: &Path, naming: Naming) -> Self {
-        let (entries, warnings) = (Vec::new(), Vec::new());
+        let entries = Vec::new();
+        let warnings = Vec::new();
         Self {
             path: path.into(),
             naming,

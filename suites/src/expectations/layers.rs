@@ -154,7 +154,8 @@ impl Expectations {
 
 /// Returns the words that a layer sets for a test. If entries name the variant, only these decide on its outcome.
 fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>) -> Outcomes {
-    let (mut all, mut of_variant) = (Outcomes::default(), Outcomes::default());
+    let mut all = Outcomes::default();
+    let mut of_variant = Outcomes::default();
     for entry in layer.matching(test, part) {
         *(if entry.variant_name.is_some() { &mut of_variant } else { &mut all }) |= entry.outcomes;
     }

@@ -156,7 +156,9 @@ pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
     let after = variation(line, after).ok()?.map_or(after, |(_, end)| end);
     let (name, rest) = line.split_at(after);
     let stays = |part: &&str| !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING));
-    let (mut text, mut done, mut new) = (name.to_owned(), 0, Some(outcomes));
+    let mut text = name.to_owned();
+    let mut done = 0;
+    let mut new = Some(outcomes);
     for (at, word_text) in words(rest) {
         let end = at + word_text.len();
         if word_text.split(',').all(|part| stays(&part)) {

@@ -29,7 +29,8 @@ pub struct SourceRule {
 impl SourceRule {
     /// Creates a rule that has only words.
     pub fn new(rule: &str, condition: &str, line: usize, outcomes: Outcomes) -> Self {
-        let (rule, condition) = (rule.into(), condition.into());
+        let rule = rule.into();
+        let condition = condition.into();
         Self {
             rule,
             condition,

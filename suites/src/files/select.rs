@@ -79,7 +79,8 @@ impl Selector {
 
     /// Returns whether a pattern for whole names can match a test of this suite.
     pub fn may_be_in(pattern: &Glob, suite: &str) -> bool {
-        let (start, suite) = (pattern.literal_prefix(), format!("{suite}/"));
+        let start = pattern.literal_prefix();
+        let suite = format!("{suite}/");
         suite.starts_with(&start) || start.starts_with(&suite)
     }
 

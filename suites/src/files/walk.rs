@@ -196,7 +196,8 @@ type Entries = (Vec<(OsString, bool)>, Vec<(OsString, bool)>);
 
 impl Directory {
     fn read(&self, root: &ReadRoot) -> std::io::Result<Entries> {
-        let (mut files, mut subdirectories) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut subdirectories = Vec::new();
         for entry in root.list(&self.path)? {
             let entry = entry?;
             // The file type comes with the name; only links need another system call.
@@ -227,7 +228,8 @@ impl Directory {
     /// # Errors
     /// The target cannot be resolved.
     fn follow(&self, path: &Path) -> std::io::Result<Option<Rc<Link>>> {
-        let (target, from) = (fs::canonicalize(path)?, fs::canonicalize(&self.path)?);
+        let target = fs::canonicalize(path)?;
+        let from = fs::canonicalize(&self.path)?;
         let mut within = from.starts_with(&target);
         let mut link = &self.links;
         while let Some(Link { from, before }) = link.as_deref() {
@@ -261,7 +263,8 @@ mod tests {
     }
 
     fn names(root: &Path, enter: impl Fn(&str) -> bool) -> (Vec<String>, Vec<String>) {
-        let (mut names, mut warnings) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut warnings = Vec::new();
         walk(&root.into(), &rules(), enter, |file| names.push(file.name.to_string()), &mut warnings).unwrap();
         (names, warnings)
     }

@@ -87,7 +87,8 @@ impl NodePrepared {
     fn args(&self, context: &CaseContext<'_>, env: &mut BTreeMap<String, String>) -> Vec<Arg> {
         let NodeCheckout { run, own, runtime, facts, around, .. } = &*self.suite.checkout;
         let NodeDirectives { flags, uses_node_test, imports_node_test, .. } = &self.directives;
-        let (options, is_plain) = (&run.options.node, !self.has_expected_output());
+        let options = &run.options.node;
+        let is_plain = !self.has_expected_output();
         let flags = if is_plain && facts.refuses(flags) { &[] } else { &flags[..] };
         let mut words = runtime.args(flags, *imports_node_test, env);
         let reporter =
@@ -120,7 +121,8 @@ impl NodePrepared {
     }
 
     fn process(&self) -> ProcessSetup {
-        let (suite, class) = (&self.suite, self.suite.config.class);
+        let suite = &self.suite;
+        let class = self.suite.config.class;
         let asked = self.directives.address_space.filter(|_| suite.checkout.own.reads_address_space);
         let address_space = asked
             .filter(|_| !self.has_expected_output())
@@ -165,7 +167,8 @@ impl NodePrepared {
 
     /// Fails if the test needs an addon that was not built: it would only say that a module is missing.
     fn check_built(&self) -> Result<(), String> {
-        let (suite, root) = (&self.suite, self.suite.checkout.run.root());
+        let suite = &self.suite;
+        let root = self.suite.checkout.run.root();
         let Some((addon, _)) = self.test.file.split_once('/') else { return Ok(()) };
         let dir = suite.dir.path().join(addon);
         if dir.join("binding.gyp").exists() && !dir.join("build").exists() {

@@ -41,7 +41,8 @@ impl NodeCheckout {
     /// # Errors
     /// A broken status file or host file, an invalid option, or a binary that is missing or does not work.
     pub fn open(run: &Arc<RunFacts>, warnings: &mut Vec<String>) -> Result<Self, OpenError> {
-        let (options, root) = (&run.options, run.root());
+        let options = &run.options;
+        let root = run.root();
         let program = run.program(run.dialect.shell);
         let Program::Shell(path) = &program else {
             let reason = "the built-in shell cannot run Node's tests".into();
@@ -91,7 +92,8 @@ impl NodeCheckout {
     /// # Errors
     /// A definition uses itself.
     pub fn rules(&self) -> Result<Vec<ActiveRule<'_>>, OpenError> {
-        let (facts, options) = (&self.facts, &self.run.options.node);
+        let facts = &self.facts;
+        let options = &self.run.options.node;
         let switch = |is_on| if is_on { "on" } else { "off" };
         let is_fips = facts.openssl.as_ref().is_some_and(|version| version.contains("fips"));
         let variables = [
@@ -160,7 +162,8 @@ fn ask(
             Err(OpenError::Suite { file, reason: format!("cannot ask it for its architecture: {reason}") })
         }
         Ok(Err(reason)) | Err(reason) => {
-            let (file, arch) = (file.display(), &assumed.arch);
+            let file = file.display();
+            let arch = &assumed.arch;
             warnings.push(format!("assuming that {file} is an ordinary build for {arch}: {reason}"));
             Ok(assumed)
         }

@@ -46,7 +46,8 @@ impl NodeDirectives {
 /// Returns the rest of the line for each match of `//\s+NAME`.
 fn values<'a>(source: &'a str, name: &'static str) -> impl Iterator<Item = &'a str> {
     memchr::memmem::find_iter(source.as_bytes(), name).filter_map(move |at| {
-        let (before, rest) = (source.get(..at)?, source.get(at + name.len()..)?);
+        let before = source.get(..at)?;
+        let rest = source.get(at + name.len()..)?;
         let is_directive = before.ends_with(char::is_whitespace) && before.trim_end().ends_with("//");
         rest.split(['\n', '\r']).next().filter(|_| is_directive)
     })

@@ -42,7 +42,8 @@ fn is_word(c: char) -> bool {
 
 impl<'a> StatusTokens<'a> {
     fn new(text: &'a str, offset: usize) -> Result<Self, Problem> {
-        let (mut left, mut rest) = (Vec::new(), text.trim_start());
+        let mut left = Vec::new();
+        let mut rest = text.trim_start();
         while let Some(first) = rest.chars().next() {
             let at = offset + text.len() - rest.len();
             let length =
@@ -243,8 +244,8 @@ mod tests {
 
     #[test]
     fn values_are_sets_with_conditions_and_definitions() {
-        let (flaky, endless) =
-            (StatusExpr::value("PASS, FLAKY", 0).unwrap(), StatusExpr::value("x", 0).unwrap());
+        let flaky = StatusExpr::value("PASS, FLAKY", 0).unwrap();
+        let endless = StatusExpr::value("x", 0).unwrap();
         let scope = StatusScope { definitions: [("shaky", &flaky), ("x", &endless)].into(), ..scope() };
         let words =
             |text| StatusExpr::value(text, 0).unwrap().words(&scope).map(|it| Vec::from_iter(it).join(" "));

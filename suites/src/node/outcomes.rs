@@ -28,7 +28,8 @@ pub struct RuledSuite<'a> {
 impl RuledSuite<'_> {
     /// Returns the expectations of the suite, and warnings about unknown words. `known_flaky` are full names.
     pub fn status(self, rules: &[ActiveRule<'_>], known_flaky: &[String]) -> (StatusFile, Vec<String>) {
-        let (mut status, mut warnings) = (StatusFile::resolved(self.file), Vec::new());
+        let mut status = StatusFile::resolved(self.file);
+        let mut warnings = Vec::new();
         for ActiveRule { rule, file, condition, words } in rules {
             let is_about = rule.pattern.matches_suite(self.name);
             let start = rule.pattern.start_of_name();

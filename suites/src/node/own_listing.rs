@@ -26,7 +26,8 @@ pub fn query(run: &RunFacts) -> RunnerQuery {
 
 /// Returns the options and tests for Node's runner that mean the same as those of a run.
 fn arguments(run: &RunFacts) -> Vec<OsString> {
-    let (options, node) = (&run.options, &run.options.node);
+    let options = &run.options;
+    let node = &run.options.node;
     let flaky_tests = match node.flaky_tests {
         FlakyTests::Run => "run",
         FlakyTests::Skip => "skip",

@@ -78,7 +78,8 @@ mod tests {
     use super::*;
 
     fn matches(pattern: &str, path: &str) -> bool {
-        let (pattern, (suite, name)) = (PathPattern::new(pattern).unwrap(), path.split_once('/').unwrap());
+        let pattern = PathPattern::new(pattern).unwrap();
+        let (suite, name) = path.split_once('/').unwrap();
         pattern.matches_suite(suite)
             && name.starts_with(pattern.start_of_name())
             && pattern.matches_name(name)

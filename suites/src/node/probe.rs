@@ -43,7 +43,8 @@ pub struct BinaryFacts {
 impl BinaryFacts {
     /// Returns the facts of an ordinary build for this architecture, or else for this host.
     pub fn assumed(arch: Option<&str>) -> Self {
-        let (arch, openssl) = (arch.unwrap_or(host_arch()).into(), Some(String::new()));
+        let arch = arch.unwrap_or(host_arch()).into();
+        let openssl = Some(String::new());
         Self {
             arch,
             version: None,

@@ -54,7 +54,8 @@ impl NodeStatus {
     pub fn read(path: &Path, text: &str) -> Result<Self, Diagnostic> {
         let (conditions, rules, definitions) = Default::default();
         let mut status = Self { path: path.into(), text: text.into(), conditions, rules, definitions };
-        let (mut start, mut prefix) = (0, "");
+        let mut start = 0;
+        let mut prefix = "";
         for (number, whole) in (1..).zip(text.split(if text.contains('\n') { '\n' } else { '\r' })) {
             let code = whole.split('#').next().unwrap_or_default().trim_end();
             let line = code.trim_start();

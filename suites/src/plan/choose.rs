@@ -141,7 +141,8 @@ impl<'a> SelectionContext<'a> {
             };
             exclusions.extend(selectors.into_iter().map(|selector| Exclusion { selector, variation: None }));
             if exclusions.len() == before {
-                let (option, value) = ("--exclude", text.clone());
+                let option = "--exclude";
+                let value = text.clone();
                 return Err(OpenError::Option { option, value, reason: "it matches no suite".into() });
             }
         }
@@ -201,7 +202,8 @@ impl<'a> SelectionContext<'a> {
     }
 
     fn places(self) -> Places<'a> {
-        let (root, here) = (self.run.root(), self.run.options.here.as_deref());
+        let root = self.run.root();
+        let here = self.run.options.here.as_deref();
         Places { root, test_root: self.test_root, here, kinds: self.kinds }
     }
 
@@ -274,7 +276,8 @@ impl<'a> SelectionContext<'a> {
                 _ if !is_named && !exists => {}
                 None if !is_named => left_out.unsupported.push(selector.suite.clone()),
                 None if exists => {
-                    let (name, known) = (selector.suite.clone(), known.to_vec());
+                    let name = selector.suite.clone();
+                    let known = known.to_vec();
                     return Err(OpenError::UnsupportedSuite { name, known });
                 }
                 _ => {
@@ -341,7 +344,8 @@ impl<'a> SelectionContext<'a> {
     fn nested_suites(self, directories: &BTreeSet<String>, known: &[String]) -> Vec<String> {
         let others = directories.iter().filter(|name| !known.contains(name));
         let mut below: Vec<PathBuf> = others.map(|name| self.test_root.join(name)).collect();
-        let (mut found, mut seen) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut seen = 0;
         while let Some(dir) = below.pop() {
             for entry in self.run.root().list(&dir).into_iter().flatten().flatten() {
                 seen += 1;
@@ -397,7 +401,8 @@ impl<'a> SelectionContext<'a> {
         if let Some(Ok((name, _))) = unquote(text) {
             return vec![Selector { text: text.to_owned(), ..Selector::exact(&name, Origin::Named) }];
         }
-        let (root, test_root) = (self.run.root(), self.test_root);
+        let root = self.run.root();
+        let test_root = self.test_root;
         if let Some((kind, name)) = self.whole_tree() {
             let is_name =
                 text.split_once('/').is_some_and(|(suite, _)| suite == name) && !text.ends_with('/');

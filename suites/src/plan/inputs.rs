@@ -92,7 +92,8 @@ pub fn inputs(run: &RunFacts, suites: &[Suite]) -> Result<Inputs, Bound> {
 impl Inputs {
     /// Returns the inputs of a command that is no test, by the absolute paths of its programs.
     pub fn of_programs(root: &Path, programs: Vec<PathBuf>) -> Self {
-        let (mut inputs, mut dirs) = (Self::default(), Vec::new());
+        let mut inputs = Self::default();
+        let mut dirs = Vec::new();
         for program in &programs {
             match program.strip_prefix(root) {
                 Ok(inside) => inputs.engines.extend(with_what_it_loads(root, inside)),
@@ -227,7 +228,8 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
         known || name.to_string_lossy().contains(".so.")
     };
     let real = |path: &Path| root.join(path).canonicalize().ok();
-    let (real_root, real_engine) = (real(Path::new("")), real(engine));
+    let real_root = real(Path::new(""));
+    let real_engine = real(engine);
     let belongs = |file: PathBuf| {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let is_library = name.ends_with(".so") || name.contains(".so.");
@@ -316,7 +318,8 @@ mod tests {
 
     #[test]
     fn engines_outside_of_the_tree_get_a_place_in_it() {
-        let (root, apart) = (tree(), tempfile::tempdir().unwrap());
+        let root = tree();
+        let apart = tempfile::tempdir().unwrap();
         for file in ["qjs", "snapshot_blob.bin", "notes.txt"] {
             fs::write(apart.path().join(file), "").unwrap();
         }

@@ -377,8 +377,8 @@ impl Tree {
         suite: Option<&'a Suite>,
         test_file: &TestFile,
     ) -> impl Iterator<Item = usize> + use<'a> {
-        let (also, fits) =
-            (suite.and_then(|suite| suite.kind.variants().also), self.may_run_in(suite, test_file));
+        let also = suite.and_then(|suite| suite.kind.variants().also);
+        let fits = self.may_run_in(suite, test_file);
         let all = self.variants.iter().enumerate();
         let fitting = all.filter(move |(i, variant)| {
             (*i < self.selected_variants || also == Some(*i)) && fits(&variant.name)

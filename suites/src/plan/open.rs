@@ -48,7 +48,8 @@ impl Tree {
         let variants = selected_variants(&options, &ground)?;
         let run = Arc::new(RunFacts::new(options, ground)?);
         let variables = variables(&run.options, &run.build, &run.tables, &run.detected, &run.extra_flags)?;
-        let (test_root, kinds) = (run.test_root(), kinds(&run));
+        let test_root = run.test_root();
+        let kinds = kinds(&run);
         let mut notes = Notes::of_run(&run, &kinds);
         notes.not_understood.extend(missing_keys(&run.build, &run.tables, &variables, &run.detected)?);
         // What was not understood so far may concern any suite.
@@ -129,7 +130,8 @@ struct Notes {
 impl Notes {
     /// Collects the messages that do not depend on suites.
     fn of_run(run: &RunFacts, kinds: &[Box<dyn Loader>]) -> Self {
-        let (options, build) = (&run.options, &run.build);
+        let options = &run.options;
+        let build = &run.build;
         let mut warnings: Vec<String> = run.detected.warning().into_iter().collect();
         warnings.extend(kinds.iter().filter_map(|kind| kind.unused_options()).map(String::from));
         let unheeded: Vec<&str> =
@@ -191,7 +193,8 @@ struct Found {
 impl Openings<'_> {
     fn open(self, chosen: Vec<Candidate<'_>>, notes: &mut Notes) -> Result<Found, OpenError> {
         let run = self.among.run;
-        let (all, selected) = (names(&run.tables.variants), names(&self.variants));
+        let all = names(&run.tables.variants);
+        let selected = names(&self.variants);
         let reading = Reading {
             variables: self.variables,
             all_variants: &all,

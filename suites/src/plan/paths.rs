@@ -105,7 +105,8 @@ mod tests {
 
     /// Returns the meaning of a path typed in `here`, as `suite: pattern`.
     fn means(root: &Path, here: &str, text: &str) -> Option<String> {
-        let (test_root, here) = (root.join("test"), root.join(here));
+        let test_root = root.join("test");
+        let here = root.join(here);
         let options = Options { root: root.into(), ..Options::default() };
         let ground = TreeFacts::read(&options).unwrap();
         let run = Arc::new(RunFacts::new(options, ground).unwrap());

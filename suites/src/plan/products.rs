@@ -470,7 +470,8 @@ impl Products {
         let mut passes =
             (0..rounds).flat_map(move |round| (0..self.count()).map(move |product| (product, round)));
         let mut current = self.round(u32::MAX, 0);
-        let (mut listed, mut at_last_round) = (0_u64, 0);
+        let mut listed = 0_u64;
+        let mut at_last_round = 0;
         Box::new(std::iter::from_fn(move || {
             loop {
                 if let Some(entry) = current.next() {

@@ -199,7 +199,8 @@ impl Explained<'_> {
     }
 
     fn rules(&self, instance: TestInstance) -> Vec<MatchedRule> {
-        let (name, own) = (self.tree.test_files().name(self.file), self.suite.status.own());
+        let name = self.tree.test_files().name(self.file);
+        let own = self.suite.status.own();
         let sources = own.matching(name, instance.variant).flat_map(|rule| &rule.sources);
         let of_source = |source: &SourceRule| {
             let conditions: Vec<&String> =

@@ -46,10 +46,12 @@ pub fn by_turns(
         tests.sort_by_key(|(_, test)| (test.suite, test.found()));
     }
     let mut shard_members = HashSet::new();
-    let (mut position, mut suite) = (0, None);
+    let mut position = 0;
+    let mut suite = None;
     for (index, test) in tests {
         if by_suite && suite != Some(test.suite) {
-            (position, suite) = (0, Some(test.suite));
+            position = 0;
+            suite = Some(test.suite);
         }
         let Some(instances) = runnable(index, test) else { continue };
         if by_suite {

@@ -73,7 +73,8 @@ impl Tree {
     pub fn idle_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
         let exclusions = &self.narrowing.exclusions;
         let mut names = SuiteNames::new(self);
-        let (mut unmatched, mut idle) = (Vec::new(), Vec::new());
+        let mut unmatched = Vec::new();
+        let mut idle = Vec::new();
         let texts: BTreeSet<&str> = exclusions.iter().map(|one| one.selector.text.as_str()).collect();
         for text in texts {
             let of_text: Vec<(usize, &Exclusion)> =
@@ -120,7 +121,9 @@ impl Tree {
 
     /// Returns whether a text would select any of these tests of a suite.
     fn selects(&self, text: &str, suite: &str, names: &[&str]) -> bool {
-        let (run, test_root, kinds) = (&self.run, self.run.test_root(), kinds(&self.run));
+        let run = &self.run;
+        let test_root = self.run.test_root();
+        let kinds = kinds(&self.run);
         let context = SelectionContext { run, test_root: &test_root, kinds: &kinds };
         let known: Vec<String> = self.directories.iter().cloned().collect();
         let selectors = context.selectors_of_text(text, &known);

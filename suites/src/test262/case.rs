@@ -199,7 +199,8 @@ impl Test262Prepared {
     /// Returns how a half runs warm, if it may.
     fn warm(&self, context: &CaseContext<'_>, judge: &Judge) -> Option<Box<WarmRun>> {
         let (warming, goal) = self.suite.run.options.warm.as_ref().zip(self.suite.host.warm.as_ref())?;
-        let (TestSource { matter, file, imports, needs_process }, host) = (&self.source, &self.suite.host);
+        let TestSource { matter, file, imports, needs_process } = &self.source;
+        let host = &self.suite.host;
         let Judge::Test262 { harness: report, .. } = *judge else { return None };
         let harness_reports = report != HarnessReport::Silent;
         let is_special = ["async", "module", "raw"].into_iter().any(|flag| matter.has_flag(flag));

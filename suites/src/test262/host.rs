@@ -275,7 +275,8 @@ impl Host {
 
     /// Returns an empty test without harness files, which fails only if a shell does not load this host.
     pub fn trial(&self, program: Program, extra_flags: &[String]) -> Trial {
-        let (file, harness) = (&self.script.file, self.script.harness());
+        let file = &self.script.file;
+        let harness = self.script.harness();
         let harness_reports = has_harness(file) || harness.is_some_and(has_harness);
         Trial {
             program,

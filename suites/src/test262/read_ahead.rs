@@ -120,7 +120,8 @@ impl OpenDirectory {
             let file_system = fstatfs(&descriptor).ok()?.f_type as u32;
             self.0 = Some(TestDirectory { name: parent.into(), descriptor, device, file_system });
         }
-        let (open, now) = (self.0.as_ref()?, SystemTime::now());
+        let open = self.0.as_ref()?;
+        let now = SystemTime::now();
         let stat = statat(&open.descriptor, name, AtFlags::empty()).ok()?;
         // A link may lead to another file system.
         if stat.st_dev != open.device || !FileType::from_raw_mode(stat.st_mode).is_file() {
@@ -169,13 +170,17 @@ fn decode(line: &str) -> Option<(Frontmatter, &str)> {
     // For such short fields, a set of characters is found sooner than a single one.
     let mut fields = line.split(['\t']);
     let mut list = || Some(fields.next()?.split_terminator(['\x1f']).map(String::from).collect());
-    let (flags, features, includes) = (list()?, list()?, list()?);
+    let flags = list()?;
+    let features = list()?;
+    let includes = list()?;
     let negative = match fields.next()?.split_once(['\x1f']) {
         Some((phase, kind)) => Some(Negative { phase: Phase::named(phase)?, kind: kind.into() }),
         None => None,
     };
     let mut text = || fields.next().map(|text| (!text.is_empty()).then(|| text.to_owned()));
-    let (esid, es5id, es6id) = (text()?, text()?, text()?);
+    let esid = text()?;
+    let es5id = text()?;
+    let es6id = text()?;
     Some((Frontmatter { flags, features, includes, negative, esid, es5id, es6id }, fields.next()?))
 }
 

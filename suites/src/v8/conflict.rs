@@ -241,7 +241,8 @@ mod tests {
         flags: &[&str],
     ) -> Option<String> {
         let owned = |flags: &[&str]| flags.iter().map(|flag| String::from(*flag)).collect::<Vec<_>>();
-        let (extra, file) = (owned(extra), owned(flags));
+        let extra = owned(extra);
+        let file = owned(flags);
         let tables = tables();
         let found = tables.variants.iter().find(|known| Some(known.name.as_str()) == variant);
         let variant_flags = found.map(|variant| variant.flags.clone()).unwrap_or_default();
@@ -365,7 +366,8 @@ mod tests {
 
         #[test]
         fn a_flag_and_its_negation_are_opposite(flag in "[a-z]{1,6}") {
-            let (says, negates) = (format!("--{flag}"), format!("--no{flag}"));
+            let says = format!("--{flag}");
+            let negates = format!("--no{flag}");
             prop_assert!(are_opposite(&says, &negates));
             prop_assert!(!are_opposite(&says, &says));
         }

@@ -96,8 +96,10 @@ impl Tables {
             return Self::read_classic(root, dialect);
         }
         let open = |name| TableFile::open(root, name);
-        let (variants, standard) = (open(VARIANTS_FILE)?, open(STANDARD_RUNNER)?);
-        let (base, build) = (open(BASE_RUNNER)?, open(BUILD_CONFIG)?);
+        let variants = open(VARIANTS_FILE)?;
+        let standard = open(STANDARD_RUNNER)?;
+        let base = open(BASE_RUNNER)?;
+        let build = open(BUILD_CONFIG)?;
         let all = match variants.variants("ALL_VARIANT_FLAGS")? {
             Some(all) => all,
             None => dialect_variants(dialect),

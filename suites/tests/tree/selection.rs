@@ -197,7 +197,8 @@ fn cases_can_be_made_by_several_threads() {
     assert_eq!(ids.len(), 400);
     std::thread::scope(|scope| {
         for thread in 0..4 {
-            let (found, ids) = (&found, &ids);
+            let found = &found;
+            let ids = &ids;
             scope.spawn(move || {
                 for id in ids.iter().skip(thread).step_by(4) {
                     let case = found.case(*id).unwrap();

@@ -44,7 +44,9 @@ fn shows(browser: &mut Browser, selector: &str, text: &str) {
 #[ignore = "needs Chromium"]
 fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
     let Some(mut browser) = Browser::start() else { return };
-    let (lan, own, peer) = (Lan::new(), Machine::with_page("alpha"), Machine::with_page("beta"));
+    let lan = Lan::new();
+    let own = Machine::with_page("alpha");
+    let peer = Machine::with_page("beta");
     lan.start(&own);
     log_in(&mut browser, &own);
     shows(&mut browser, "#live", "Live");

@@ -101,7 +101,9 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
 #[ignore = "needs Chromium"]
 fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
     let Some(mut browser) = Browser::start() else { return };
-    let (peer, own, tree) = (Machine::new(), Machine::new(), test262::checkout());
+    let peer = Machine::new();
+    let own = Machine::new();
+    let tree = test262::checkout();
     peer.done(&["approve", &own.pem()]);
     own.done(&["approve", &peer.pem()]);
     peer.start(&["--set", "work.jobs=1"]);
@@ -181,7 +183,8 @@ fn multiply(tree: &Fixture, script: &str, log: &str) {
         result["peer"] = format!("peer-{}", test % 4).into();
         result["elapsed_ns"] = ((test + 32) * 2_000_000).into();
         result["process"]["duration_ns"] = (57_000_000 + test % 7000 * 1000).into();
-        (result["queued_ns"], result["transfer_ns"]) = (45_678_000.into(), 12_345_000.into());
+        result["queued_ns"] = 45_678_000.into();
+        result["transfer_ns"] = 12_345_000.into();
         writeln!(log, "{result}").unwrap();
     }
     last["counts"]
@@ -197,7 +200,8 @@ fn multiply(tree: &Fixture, script: &str, log: &str) {
 #[ignore = "needs Chromium"]
 fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
     let Some(mut browser) = Browser::start() else { return };
-    let (browser, tree) = (&mut browser, Fixture::new());
+    let browser = &mut browser;
+    let tree = Fixture::new();
     multiply(&tree, "true", "passing");
     multiply(&tree, "seq 100; false", "failing");
     for (name, args) in [("passing", "passing"), ("failing", "failing --against passing")] {

@@ -25,7 +25,8 @@ struct Pair {
 
 impl Pair {
     fn new(args: &[&str]) -> Self {
-        let (peer, own) = (Machine::new(), Machine::new());
+        let peer = Machine::new();
+        let own = Machine::new();
         peer.done(&["approve", &own.pem()]);
         own.done(&["approve", &peer.pem()]);
         peer.start(args);
@@ -91,7 +92,8 @@ fn ran_here_though_peers_were_there() {
 
 #[test]
 fn not_used_because_it_is_not_trusted() {
-    let (own, stranger) = (Machine::new(), Machine::new());
+    let own = Machine::new();
+    let stranger = Machine::new();
     let port =
         format!("discovery.port={}", UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
     for machine in [&own, &stranger] {
@@ -119,7 +121,8 @@ fn not_used_because_the_engine_is_for_another_platform() {
         return skipped("glibc");
     };
     engine[version + 6] = b'9';
-    let (pair, tree) = (Pair::new(&[]), Fixture::with(&[("a", "")]));
+    let pair = Pair::new(&[]);
+    let tree = Fixture::with(&[("a", "")]);
     tree.file("out/d8", engine);
     pair.run_there(&tree, 5);
     pair.was_not_used(&tree, "the engine needs GLIBC_9.");
@@ -127,7 +130,8 @@ fn not_used_because_the_engine_is_for_another_platform() {
 
 #[test]
 fn not_used_because_its_disk_is_full() {
-    let (pair, tree) = (Pair::new(&[]), Fixture::with(&[("a", "")]));
+    let pair = Pair::new(&[]);
+    let tree = Fixture::with(&[("a", "")]);
     tree.file("test/mjsunit/large", vec![1; 2 << 20]);
     let disk = pair.peer.path("work");
     fs::create_dir_all(&disk).unwrap();
@@ -143,7 +147,8 @@ fn not_used_because_its_disk_is_full() {
 
 #[test]
 fn not_used_because_the_run_was_too_short() {
-    let (pair, tree) = (Pair::new(&[]), Fixture::with(&[("a", "")]));
+    let pair = Pair::new(&[]);
+    let tree = Fixture::with(&[("a", "")]);
     end(&tree, pair.start(&tree, &["--network-min-seconds=600"]), 0);
     pair.was_not_used(&tree, "the run was too short: peers are asked after 600 s");
 }
@@ -165,7 +170,8 @@ fn not_used_because_it_was_busy_for_others_and_lost_for_those() {
 
 #[test]
 fn slow_because_it_was_sent() {
-    let (pair, tree) = (Pair::new(&[]), Fixture::with(&[("a", "")]));
+    let pair = Pair::new(&[]);
+    let tree = Fixture::with(&[("a", "")]);
     pair.run_there(&tree, 0);
     let text = says(&tree, &["mjsunit/a"], &[&format!("PASS on {}", pair.name), ", sent "]);
     let peer = &json(&tree, &["--peers"])["machines"]["peers"][&pair.name];
@@ -180,8 +186,8 @@ fn slow_because_it_was_sent() {
 
 #[test]
 fn slow_because_of_the_peer() {
-    let (pair, tree) =
-        (Pair::new(&[]), Fixture::with(&[("a", "[ -n \"$FIXTURE\" ] || sleep $(cat test/mjsunit/delay)")]));
+    let pair = Pair::new(&[]);
+    let tree = Fixture::with(&[("a", "[ -n \"$FIXTURE\" ] || sleep $(cat test/mjsunit/delay)")]);
     super::asking::run(&tree, &[], 0);
     tree.file("test/mjsunit/delay", (2.0 * seconds(&tree, "mjsunit/a", "run") + 0.1).to_string());
     pair.run_there(&tree, 0);

@@ -56,7 +56,8 @@ pub fn run(step: &Step, directory: &Path, tmp: &Path) -> io::Result<StepEnd> {
     let begun = Instant::now();
     let mut child = command.spawn()?;
     drop(command);
-    let (group, (exit, exited)) = (Pid::from_child(&child), mpsc::channel());
+    let group = Pid::from_child(&child);
+    let (exit, exited) = mpsc::channel();
     thread::Builder::new().spawn(move || exit.send((child.wait(), Instant::now())))?;
     let signal = |signal| _ = kill_process_group(group, signal).or_else(|_| kill_process(group, signal));
 
@@ -70,7 +71,8 @@ pub fn run(step: &Step, directory: &Path, tmp: &Path) -> io::Result<StepEnd> {
     }
     if end.is_none() {
         signal(Signal::KILL);
-        (end, linger) = (wait_for(&exited, PATIENCE, &captures)?, Instant::now());
+        end = wait_for(&exited, PATIENCE, &captures)?;
+        linger = Instant::now();
     }
     let (status, ended) = end.ok_or_else(|| io::Error::other("the test does not die"))?;
     let left_behind = end_descendants(group, linger);

@@ -115,7 +115,8 @@ fn ends_of(file: &File) -> io::Result<Kept> {
 }
 
 fn read(mut source: impl Read + Send + 'static) -> io::Result<Capture> {
-    let (kept, (ending, ended)) = (Arc::<Mutex<Kept>>::default(), mpsc::channel());
+    let kept = Arc::<Mutex<Kept>>::default();
+    let (ending, ended) = mpsc::channel();
     let shared = Arc::clone(&kept);
     Builder::new().spawn(move || {
         let mut buffer = vec![0; 64 << 10];

@@ -27,7 +27,8 @@ pub(super) fn plan(ledger: &BlobLedger) -> impl Iterator<Item = Vec<Digest>> {
     let mut small: BTreeMap<i64, Vec<Digest>> = BTreeMap::new();
     ledger.unpinned().filter_map(move |(used, unit)| {
         let Unit::Pack(name) = unit else { return None };
-        let (mut all, mut stale) = (0, 0);
+        let mut all = 0;
+        let mut stale = 0;
         for (_, blob) in ledger.blobs(unit) {
             let size = blob.size + PART_HEADER_SIZE as u64;
             all += size;

@@ -308,7 +308,8 @@ mod tests {
     fn a_pinned_blob_stays() {
         let mut ledger = ledger(2);
         add(&mut ledger, 1, 1);
-        let (pin, again) = (ledger.pin([digest(1), digest(2)]), ledger.pin([digest(1)]));
+        let pin = ledger.pin([digest(1), digest(2)]);
+        let again = ledger.pin([digest(1)]);
         add(&mut ledger, 2, 2);
         assert_eq!(ledger.promise(1), Err(Pinned(2 * BLOCK)), "the second came after it was pinned");
         ledger.unpin(pin);

@@ -136,7 +136,8 @@ mod tests {
     fn pack(blobs: &[&[u8]]) -> (Pack, Unpacked) {
         let mut packer = Packer::new().unwrap();
         for bytes in blobs {
-            let (digest, total) = (Digest::of(bytes), bytes.len() as u64);
+            let digest = Digest::of(bytes);
+            let total = bytes.len() as u64;
             packer.add(PackPart { digest, total, offset: 0, bytes }).unwrap();
         }
         let pack = packer.finish().unwrap();

@@ -155,7 +155,8 @@ impl BlobStore {
                 fs::remove_file(&path).map_err(BlobError::io("remove", &path))?;
             }
         }
-        let (begun, open_packs) = (BTreeMap::new(), VecDeque::new());
+        let begun = BTreeMap::new();
+        let open_packs = VecDeque::new();
         let mut store = Self { dir, ledger, begun, open_packs, next_incoming: 0, compacted: None, lock };
         let evicted = store.ledger.shed();
         store.evict(&evicted)?;

@@ -40,7 +40,8 @@ impl Host {
     /// to be lacking.
     pub fn lacks(&self, native: &Native) -> Option<String> {
         if self.level > 0 && native.level > self.level {
-            let (needs, has) = (native.level, self.level);
+            let needs = native.level;
+            let has = self.level;
             return Some(format!(
                 "the engine needs an x86-64-v{needs} processor, this machine has x86-64-v{has}"
             ));

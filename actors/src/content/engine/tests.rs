@@ -29,7 +29,8 @@ impl Bench {
 
     /// Compiles this text into a file in the directory.
     fn compile(&self, name: &str, text: &str, args: &[&str]) -> PathBuf {
-        let (source, path) = (self.path("source.c"), self.path(name));
+        let source = self.path("source.c");
+        let path = self.path(name);
         fs::write(&source, text).unwrap();
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         let mut command = Command::new("cc");
@@ -69,7 +70,8 @@ fn libraries_outside_of_the_system_are_found_as_the_loader_finds_them() {
     assert_eq!(found.not_elf, None);
     // The libraries that were found are those that the loader needs: with them, the engine runs where its rpath leads
     // nowhere.
-    let (apart, libraries) = (bench.path("far/away/engine"), bench.path("libraries"));
+    let apart = bench.path("far/away/engine");
+    let libraries = bench.path("libraries");
     fs::create_dir_all(apart.parent().unwrap()).unwrap();
     fs::create_dir(&libraries).unwrap();
     fs::copy(&engine, &apart).unwrap();

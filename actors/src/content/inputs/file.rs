@@ -134,7 +134,8 @@ fn digest_watched(
         let mut file = location.open()?;
         let Some(before) = Stat::of_regular(&rustix::fs::fstat(&file)?) else { return Ok(None) };
         let mut hasher = Hasher::new();
-        let (mut size, mut last) = (0, 0);
+        let mut size = 0;
+        let mut last = 0;
         loop {
             let count = match file.read(buffer) {
                 Ok(0) => break,

@@ -77,7 +77,9 @@ pub fn scan_in_batches(
     }
     let withheld = selection.withheld.iter().flat_map(fs::metadata).map(|meta| Stat::of(&meta)).collect();
 
-    let (mut leaves, mut found, mut links) = (Vec::new(), Vec::new(), Vec::new());
+    let mut leaves = Vec::new();
+    let mut found = Vec::new();
+    let mut links = Vec::new();
     for directory in walk(&selection.root, &starts, cache, withheld, &Batcher::new(take))? {
         leaves.push((directory.place, directory.leaves));
         found.push(directory.files);
@@ -91,7 +93,8 @@ pub fn scan_in_batches(
     };
     let all = || found.iter().flatten();
     let mut remember = || {
-        let (kept, day) = (all().filter(|found| found.is_cacheable).map(|found| &found.file), today());
+        let kept = all().filter(|found| found.is_cacheable).map(|found| &found.file);
+        let day = today();
         cache.absorb(kept.map(|file| StatRecord { stat: file.stat, digest: file.digest, day }).collect());
     };
     let ((files, counts), (directories, ())) =
@@ -105,7 +108,8 @@ pub fn scan_in_batches(
 
 /// Returns the first file of each blob, and the counts of all files.
 fn sources<'a>(found: impl Iterator<Item = &'a FoundFile>) -> (BTreeMap<Digest, Source>, Counts) {
-    let (mut numbered, mut counts) = (Vec::new(), Counts::default());
+    let mut numbered = Vec::new();
+    let mut counts = Counts::default();
     for found in found {
         counts.files += 1;
         counts.bytes += found.file.stat.size;

@@ -91,7 +91,8 @@ fn a_tree_holds_what_was_chosen() {
 #[test]
 fn equal_files_make_equal_trees_wherever_they_are() {
     let list = [("test/a.js", "a"), ("test/b.js", "b")];
-    let (one, other) = (Files::new(&list), Files::new(&list));
+    let one = Files::new(&list);
+    let other = Files::new(&list);
     assert_eq!(one.scan(&["test"]).unwrap().root, other.scan(&["test"]).unwrap().root);
     other.write("test/b.js", "c");
     assert_ne!(one.scan(&["test"]).unwrap().root, other.scan(&["test"]).unwrap().root);

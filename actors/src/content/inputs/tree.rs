@@ -36,7 +36,9 @@ pub struct Tree {
 impl Tree {
     /// Returns the answer to `WantAll`: the directories of each level, and then the small files.
     pub fn all_small(&self) -> Vec<Vec<Digest>> {
-        let (mut batches, mut level, mut seen) = (Vec::new(), vec![self.root], BTreeSet::from([self.root]));
+        let mut batches = Vec::new();
+        let mut level = vec![self.root];
+        let mut seen = BTreeSet::from([self.root]);
         while !level.is_empty() {
             let mut below = Vec::new();
             for directory in

@@ -155,11 +155,13 @@ impl Walk<'_> {
         while !others.is_empty() {
             let some = others.split_off(others.len().saturating_sub(AT_A_TIME));
             let position = (place.to_owned(), some.first().map(|(name, _)| name.into()).unwrap_or_default());
-            let (path, found) = (path.to_owned(), empty());
+            let path = path.to_owned();
+            let found = empty();
             scope.spawn(move |_| self.keep(position, self.add_all(found, &path, &some, base)));
         }
         for (name, _) in directories {
-            let (path, place) = (path.join(&name), place.join(&name));
+            let path = path.join(&name);
+            let place = place.join(&name);
             scope.spawn(move |scope| self.directory(&path, &place, base, scope));
         }
     }
@@ -229,7 +231,8 @@ impl Walk<'_> {
         kind: FileType,
         base: &Base,
     ) -> Result<(), ScanError> {
-        let (path, place) = (location.path, || to.place.join(name));
+        let path = location.path;
+        let place = || to.place.join(name);
         let leaf = if kind.is_file() {
             let found = self.file(location)?;
             let ScannedFile { digest, stat, .. } = found.file;
@@ -261,7 +264,8 @@ impl Walk<'_> {
 
     /// Finds the digest of a file: in the cache, or by reading it.
     fn file(&self, location: Location<'_>) -> Result<FoundFile, ScanError> {
-        let (began, path) = (unix_nanos(), location.path.to_owned());
+        let began = unix_nanos();
+        let path = location.path.to_owned();
         let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
         let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
         let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));

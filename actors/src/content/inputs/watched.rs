@@ -181,7 +181,8 @@ mod tests {
     #[test]
     fn only_other_content_is_a_change_and_it_is_told_once() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, new) = (dir.path().join("d8"), dir.path().join("new"));
+        let path = dir.path().join("d8");
+        let new = dir.path().join("new");
         let content = |byte| vec![byte; 2 * SMALL as usize];
         fs::write(&path, content(1)).unwrap();
         let file = WatchedFile::from_now(path.clone()).unwrap();
@@ -205,8 +206,9 @@ mod tests {
     #[test]
     fn the_running_program_is_not_read_until_its_file_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, new, program) =
-            (dir.path().join("runner"), dir.path().join("new"), std::env::current_exe().unwrap());
+        let path = dir.path().join("runner");
+        let new = dir.path().join("new");
+        let program = std::env::current_exe().unwrap();
         std::os::unix::fs::symlink(&program, &path).unwrap();
         let file = WatchedFile::from_now(path.clone()).unwrap();
         file.read_original(&mut StatCache::load(dir.path().join("cache")));
@@ -222,7 +224,8 @@ mod tests {
     #[test]
     fn a_file_that_is_replaced_before_it_was_read_has_changed() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, new) = (dir.path().join("d8"), dir.path().join("new"));
+        let path = dir.path().join("d8");
+        let new = dir.path().join("new");
         fs::write(&path, vec![1; 2 * SMALL as usize]).unwrap();
         fs::write(&new, vec![2; 2 * SMALL as usize]).unwrap();
         let file = WatchedFile::from_now(path.clone()).unwrap();

@@ -71,7 +71,8 @@ impl WorkspaceError {
     /// Converts an error of the system; for `map_err`.
     pub(super) fn io<E: Into<io::Error>>(doing: &'static str, path: &Path) -> impl FnOnce(E) -> Self {
         move |source| {
-            let (source, path) = (source.into(), path.to_owned());
+            let source = source.into();
+            let path = path.to_owned();
             match source.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                     Self::DiskFull { doing, path, source }

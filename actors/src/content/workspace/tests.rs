@@ -112,7 +112,8 @@ fn listing(root: &Path) -> BTreeMap<PathBuf, String> {
     let mut found = BTreeMap::new();
     for entry in walkdir::WalkDir::new(root).min_depth(1) {
         let entry = entry.unwrap();
-        let (kind, mode) = (entry.file_type(), entry.path().symlink_metadata().unwrap().mode());
+        let kind = entry.file_type();
+        let mode = entry.path().symlink_metadata().unwrap().mode();
         let what = if kind.is_dir() {
             "/".to_owned()
         } else if kind.is_symlink() {

@@ -143,7 +143,8 @@ impl Workspace {
         let mark = self.path.join(SUSPECT);
         let is_suspect = mark.symlink_metadata().is_ok();
         if is_suspect && let damaged @ [first, ..] = &drop_damaged(&root, &mut self.state)[..] {
-            let (count, root) = (damaged.len(), self.root_path.display());
+            let count = damaged.len();
+            let root = self.root_path.display();
             log::warn!("damaged files in {root} will be written again: {count}, such as {first:?}");
         }
         let laying = Laying::begin(tree, root, self.root_path.clone(), trash, &self.state, self.owner)?;
@@ -195,7 +196,8 @@ impl Workspace {
         let removed = trash.empty().map_err(WorkspaceError::io("empty", &self.path.join("trash")));
         if state != self.state {
             self.wait_for_clock(&mut state);
-            (self.state, self.is_saved) = (state, false);
+            self.state = state;
+            self.is_saved = false;
         }
         removed.map(|()| updated)
     }

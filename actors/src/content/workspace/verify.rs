@@ -18,7 +18,8 @@ use crate::content::damage::Findings;
 /// # Errors
 /// An error of the system.
 pub fn verify_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
-    let (mut findings, boot) = (Findings::default(), boot_id());
+    let mut findings = Findings::default();
+    let boot = boot_id();
     for FoundWorkspace { dir, .. } in FoundWorkspace::all(work) {
         let path = dir.join("root");
         let root = match confined::open_top(&path) {

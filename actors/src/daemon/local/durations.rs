@@ -157,7 +157,9 @@ mod tests {
         let mut durations = Durations::default();
         let all: Vec<_> = (0..10_000).map(|test| took(test, 1)).collect();
         durations.inform("c", &all);
-        let (mut joined, mut after, mut more) = (Vec::new(), None, true);
+        let mut joined = Vec::new();
+        let mut after = None;
+        let mut more = true;
         while more {
             let (page, rest) = durations.page("c", after);
             after = page.last().map(|last| last.test);

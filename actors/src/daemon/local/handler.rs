@@ -305,8 +305,9 @@ impl LocalHandler {
 
     fn ask_status(&self) -> ResponseActFuture<Self, (Overview, Vec<PeerView>)> {
         let LocalDependencies { registry, status, work, .. } = &self.dependencies;
-        let (shown, status, gates) =
-            (registry.send(GetPeers), status.send(GetListenerState), work.send(GetListenerState));
+        let shown = registry.send(GetPeers);
+        let status = status.send(GetListenerState);
+        let gates = work.send(GetListenerState);
         let clients = work.send(GetClientLoad);
         let asked = async move {
             let shown = shown.await.unwrap_or_else(|_| empty_snapshot());

@@ -124,8 +124,10 @@ mod tests {
         #[test]
         fn everybody_knows_the_newest_numbers(jobs in 0..12_u16, inputs in prop::collection::vec((any::<Option<u16>>(), input()), 1..60)) {
             let mut host = HostLoad::new(jobs);
-            let (mut claims, mut client_load) = (BTreeMap::new(), ClientLoad::default());
-            let (mut work, mut peers) = (0, host.load(client_load, None));
+            let mut claims = BTreeMap::new();
+            let mut client_load = ClientLoad::default();
+            let mut work = 0;
+            let mut peers = host.load(client_load, None);
             for (average, input) in inputs {
                 let mut effects = Vec::new();
                 host.handle(average.map(u32::from), input, &mut effects);

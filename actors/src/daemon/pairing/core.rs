@@ -125,7 +125,8 @@ impl Core {
         } else if let Input::Begin { seed, with } = input {
             self.session = Some(PairingSession::new(now, seed, with));
             // Ignores the result of a dial from an earlier session.
-            (self.dials, self.dialling) = (self.dials + 1, None);
+            self.dials = self.dials + 1;
+            self.dialling = None;
             self.next_dial = now + self.pause();
         } else if let Some(session) = &mut self.session {
             match input {
@@ -200,7 +201,8 @@ impl Core {
                 if commitment == Commitment::new(&attempt.fingerprint, &self.own, &nonce) =>
             {
                 let code = PairingCode::new((&self.own, &attempt.nonce), (&attempt.fingerprint, &nonce));
-                (attempt.code, attempt.until) = (Some(code), now + COMPARISON);
+                attempt.code = Some(code);
+                attempt.until = now + COMPARISON;
                 let (attempt, machine) = (attempt.number, attempt.machine.clone());
                 session.events.push(PairingEvent::Compare { attempt, machine, code });
             }
@@ -251,7 +253,9 @@ impl Core {
             && let Some(aim) = session.aim(self.dials)
         {
             self.dials += 1;
-            let (number, address, expected) = (self.dials, aim.address, aim.machine.key);
+            let number = self.dials;
+            let address = aim.address;
+            let expected = aim.machine.key;
             effects.push(Effect::Connect { number, address, expected });
             self.dialling = Some(aim);
             self.next_dial = now + pause;
@@ -270,7 +274,8 @@ fn compared(session: &mut PairingSession, now: Instant, number: u32, same: bool,
         attempt.number == number && attempt.code.is_some() && !attempt.confirmed_here
     };
     let Some(attempt) = session.attempt.as_mut().filter(asked) else { return };
-    (attempt.confirmed_here, attempt.until) = (same, now + COMPARISON);
+    attempt.confirmed_here = same;
+    attempt.until = now + COMPARISON;
     effects.push(Effect::Send { link: attempt.link, message: PairingMessage::Answer(same) });
     if same {
         session.approve_if_confirmed(effects);

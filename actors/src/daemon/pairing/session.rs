@@ -176,7 +176,8 @@ impl PairingSession {
     /// Reports why a machine is not paired yet, once.
     pub fn report(&mut self, machine: &PairedMachine, reason: &str) {
         if self.obstacles.insert((machine.address.clone(), reason.to_owned())) {
-            let (machine, reason) = (machine.clone(), reason.to_owned());
+            let machine = machine.clone();
+            let reason = reason.to_owned();
             self.events.push(PairingEvent::Failed { attempt: None, machine, reason });
         }
     }
@@ -220,7 +221,8 @@ impl PairingSession {
         let Some(machine) = self.approving.take() else { return };
         match approved {
             Ok(()) => {
-                (self.paired, self.until) = (Some(now), now + PATIENCE);
+                self.paired = Some(now);
+                self.until = now + PATIENCE;
                 self.events.push(PairingEvent::Paired { machine });
             }
             Err(reason) => self.events.push(PairingEvent::Failed { attempt: None, machine, reason }),

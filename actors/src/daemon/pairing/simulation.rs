@@ -190,11 +190,15 @@ proptest! {
     /// nothing is approved before a person has agreed.
     #[test]
     fn no_message_gets_around_the_commitment(steps in prop::collection::vec((0..7_u8, 0..2_u8), 0..100)) {
-        let (own, mallory) = (key(0), 1);
+        let own = key(0);
+        let mallory = 1;
         let mut core = Core::new(own, Instant::now(), fastrand::Rng::with_seed(1));
         let mut effects = Vec::new();
         core.handle(Instant::now(), begin(0, None), &mut effects);
-        let (mut link, mut committed, mut revealed, mut reveals) = (LinkId::Accepted(0), None, false, 0);
+        let mut link = LinkId::Accepted(0);
+        let mut committed = None;
+        let mut revealed = false;
+        let mut reveals = 0;
         let mut agreed = false;
         let mut seen = 0;
         for (step, which) in steps {
@@ -205,7 +209,9 @@ proptest! {
                     if let LinkId::Accepted(number) = link {
                         link = LinkId::Accepted(number + 1);
                     }
-                    (committed, revealed, agreed) = (None, false, false);
+                    committed = None;
+                    revealed = false;
+                    agreed = false;
                     // The old link is gone.
                     let end = End::Cut("gone".to_owned());
                     let LinkId::Accepted(number) = link else { unreachable!() };
@@ -296,7 +302,8 @@ fn a_machine_in_the_middle_has_one_guess_each_time() {
     let link = LinkId::Accepted(1);
     let mut equal = 0;
     for round in 0..2000 {
-        let (mut anna, mut bob) = (Victim::new(0, round), Victim::new(1, round));
+        let mut anna = Victim::new(0, round);
+        let mut bob = Victim::new(1, round);
         let nonce = Nonce::derive(&[9; 32], round);
         for victim in [&mut anna, &mut bob] {
             let commitment = Commitment::new(&key(mallory), &key(victim.host), &nonce);
@@ -305,7 +312,8 @@ fn a_machine_in_the_middle_has_one_guess_each_time() {
             victim.give(Input::Message { link, message: Message::Commit(commitment) });
         }
         // Now both nonces are known, and another one would give equal codes. But it is too late.
-        let (theirs, own) = (anna.theirs.unwrap(), bob.theirs.unwrap());
+        let theirs = anna.theirs.unwrap();
+        let own = bob.theirs.unwrap();
         assert_ne!(theirs, own);
         anna.give(Input::Message { link, message: Message::Reveal(nonce) });
         let better = Nonce::derive(&[8; 32], round);

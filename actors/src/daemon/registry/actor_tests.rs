@@ -102,7 +102,8 @@ impl Host {
         let approve = Command::Approve(secret().verifying_key().to_bytes());
         trust.send(approve).await.unwrap().unwrap();
         trust.send(GetStandings).await.unwrap();
-        let (dial, doubt) = (links.clone().recipient(), links.clone().recipient());
+        let dial = links.clone().recipient();
+        let doubt = links.clone().recipient();
         let state = OwnState { jobs: 1, ..OwnState::default() };
         let registry = registry.run(PeerRegistry::new(
             ThisMachine { own: Fingerprint([0; 32]), versions: SUPPORTED_VERSIONS, state },

@@ -296,7 +296,8 @@ impl Core {
     }
 
     fn seen(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
-        let (issuer, serial) = (peer.fingerprint, peer.presence.serial);
+        let issuer = peer.fingerprint;
+        let serial = peer.presence.serial;
         // A hint, from a datagram: the statement itself is fetched over a link. In a large group, everybody would ask
         // all neighbours for what is on its way anyway.
         if serial > 0 && trusted && !self.bounded {

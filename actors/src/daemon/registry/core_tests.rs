@@ -128,7 +128,8 @@ fn decisions_of_trust_reach_discovery() {
 
 #[test]
 fn a_daemon_with_enough_neighbours_dials_another_about_once_a_minute() {
-    let (mut core, start) = (core(), Instant::now());
+    let mut core = core();
+    let start = Instant::now();
     handled(&mut core, Input::TrustedCount(100));
     for number in 0..100 {
         let peer = Peer { fingerprint: Fingerprint([number; 32]), ..bob(1, 1) };
@@ -160,7 +161,8 @@ fn a_refusal_is_not_hopeless_once_the_threshold_is_crossed() {
 
 #[test]
 fn made_up_keys_that_never_speak_do_not_keep_a_nearer_issuer_from_being_dialled() {
-    let (mut core, start) = (core(), Instant::now());
+    let mut core = core();
+    let start = Instant::now();
     let mut dialled = |ticks: u32, input| {
         let mut effects = Vec::new();
         core.handle(start + TICK * ticks, input, &mut effects);
@@ -209,11 +211,14 @@ proptest! {
     #[test]
     fn a_peer_is_present_as_long_as_discovery_or_a_link_shows_it(steps in steps()) {
         let mut core = core();
-        let (mut known, mut announced, mut linked) = (false, false, false);
+        let mut known = false;
+        let mut announced = false;
+        let mut linked = false;
         for step in steps {
             let (input, may_dial) = match step {
                 Step::Announce { boot, serial, trusted, dial } => {
-                    (known, announced) = (true, true);
+                    known = true;
+                    announced = true;
                     let peer = bob(boot, serial);
                     (if dial { Input::Dial { peer, trusted } } else { Input::Updated { peer, trusted } }, trusted)
                 }
@@ -222,7 +227,8 @@ proptest! {
                     (Input::Gone { key: BOB, why: Why::Silent }, false)
                 }
                 Step::Census { listed } => {
-                    (known, announced) = (known || listed, listed);
+                    known = known || listed;
+                    announced = listed;
                     (Input::Census(if listed { vec![bob(0, 0)] } else { Vec::new() }), false)
                 }
                 Step::Link { up } => {

@@ -71,7 +71,8 @@ impl Twins {
         let replaced = self.former.iter().filter_map(|(key, [one, other])| {
             let standing = standings.iter().find(|standing| standing.key == *key && !standing.barred)?;
             let Err(how @ Obstacle::Replaced(_)) = &standing.trust else { return None };
-            let (old, advice) = (key.short(), advice(key));
+            let old = key.short();
+            let advice = advice(key);
             Some(format!("key {old} was used in two places, {one} and {other}, and then {how}; {advice}"))
         });
         own.into_iter().take(1).chain(others).map(warning).chain(replaced).take(MOST_SHOWN).collect()
@@ -82,7 +83,9 @@ impl Twins {
 pub fn replaced_but_present(peers: &[PeerView]) -> impl Iterator<Item = String> {
     let present = peers.iter().filter(|peer| peer.replaced && peer.present && !peer.barred);
     present.take(MOST_SHOWN).filter_map(|peer| {
-        let (key, how, address) = (&peer.fingerprint, peer.obstacle.as_ref()?, peer.address.as_ref()?);
+        let key = &peer.fingerprint;
+        let how = peer.obstacle.as_ref()?;
+        let address = peer.address.as_ref()?;
         Some(format!("key {} is still announced at {address}, but was {how}; {}", key.short(), advice(key)))
     })
 }
@@ -118,7 +121,9 @@ mod tests {
 
     #[test]
     fn a_peer_that_invents_twins_fills_neither_log_nor_status_and_stops_no_check() {
-        let (mut twins, now, liar) = (Twins::default(), Instant::now(), Fingerprint([1; 32]));
+        let mut twins = Twins::default();
+        let now = Instant::now();
+        let liar = Fingerprint([1; 32]);
         let lie = |host| Twin::Own { host: [10, 0, 0, host].into(), witness: Some(liar) };
         assert!((1..10).contains(&(0..200).filter_map(|host| twins.note(now, lie(host))).count()));
         assert_eq!(twins.warnings(&[]).len(), 1);

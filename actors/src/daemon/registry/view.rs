@@ -264,7 +264,9 @@ mod tests {
 
     fn seen(link: Option<LinkView>, gone: Option<Why>) -> PeerRecord {
         let mut seen = PeerRecord::default();
-        (seen.peer, seen.link, seen.gone) = (Some(heard()), link, gone);
+        seen.peer = Some(heard());
+        seen.link = link;
+        seen.gone = gone;
         seen
     }
 
@@ -351,7 +353,8 @@ mod tests {
     fn trust_comes_first_then_the_version_then_the_link_then_its_slots() {
         let mut busy = seen(Some(LinkView::Up { suspected: false }), None);
         if let Some(peer) = &mut busy.peer {
-            (peer.presence.jobs, peer.presence.protocol) = (0, (2, 3));
+            peer.presence.jobs = 0;
+            peer.presence.protocol = (2, 3);
         }
         let nobody = obstacle_of(&busy, None).unwrap();
         assert_eq!(nobody, "not trusted yet");

@@ -183,13 +183,16 @@ impl Core {
         let Some(dial) = self.dials.get_mut(&key) else { return false };
         let Some(address) = dial.rest.pop_front() else { return false };
         self.last_number = number;
-        (dial.number, dial.port, dial.up) = (number, address.port(), false);
+        dial.number = number;
+        dial.port = address.port();
+        dial.up = false;
         effects.push(Effect::Connect { number, address, expected: key });
         true
     }
 
     fn up(&mut self, link: LinkId, mut live: LiveLink, effects: &mut Vec<Effect>) {
-        let (key, stranger) = (live.key, live.stranger);
+        let key = live.key;
+        let stranger = live.stranger;
         // With the same boot, this daemon was led to dial itself.
         if key == self.own && live.hello.boot != self.boot {
             effects.push(Effect::Twin(Twin::Own { host: live.address.ip().to_canonical(), witness: None }));
@@ -221,7 +224,8 @@ impl Core {
     /// Reports that the first link to a key is up, that the last one is gone, or that no mutual one is left, if that
     /// has changed. Links that are closing do not count.
     fn report_changes(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
-        let (any, mutual) = (self.of(key).next().is_some(), self.is_mutual(key));
+        let any = self.of(key).next().is_some();
+        let mutual = self.is_mutual(key);
         if any && self.up.insert(key) {
             effects.push(Effect::LinkUp(key));
         }
@@ -368,7 +372,8 @@ impl Core {
             return;
         };
         live.ping = PingState::Answered;
-        let (boot, host) = (live.hello.boot, live.address.ip().to_canonical());
+        let boot = live.hello.boot;
+        let host = live.address.ip().to_canonical();
         let twin = self.of(key).find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
         let Some((other_link, other)) = twin else { return };
         let other = other.address.ip().to_canonical();
@@ -445,17 +450,20 @@ impl Core {
             effects.push(Effect::Twin(Twin::Successor { witness: key }));
         }
         let cause = if revoked || replaced { LinkFailure::Distrust } else { LinkFailure::Other };
-        let (mut reason, mut cause) = (end.to_string(), cause);
+        let mut reason = end.to_string();
+        let mut cause = cause;
         if dialled {
             // The expected key answered, so this is the peer. If it refuses here, it refuses at its other addresses
             // too.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
             let refused = live.is_some() && !was_mutual && bye && !made_room(end);
             if refused {
-                (reason, cause) = (format!("it does not trust this machine ({end})"), LinkFailure::Distrust);
+                reason = format!("it does not trust this machine ({end})");
+                cause = LinkFailure::Distrust;
             } else if end.is_no_answer() {
                 let port = self.dials.get(&key).map_or(0, |dial| dial.port);
-                (reason, cause) = (format!("TCP port {port} does not answer ({end})"), LinkFailure::Blocked);
+                reason = format!("TCP port {port} does not answer ({end})");
+                cause = LinkFailure::Blocked;
             }
             let mutual_left = self.is_mutual(key);
             if !mutual_left && !refused && !stranger && self.try_next(key, effects) {
@@ -481,7 +489,8 @@ impl Core {
             }
             TrustOrder::Lineage(lineage) => self.lineage = lineage,
             TrustOrder::Handovers { all, new, replaced } => {
-                (self.handovers, self.replaced) = (all, replaced);
+                self.handovers = all;
+                self.replaced = replaced;
                 self.broadcast(&StatusMessage::Handovers { handovers: new, statement: None }, effects);
             }
             TrustOrder::Tell { to, statement } => {

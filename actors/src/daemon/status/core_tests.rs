@@ -257,7 +257,8 @@ fn silence_is_shown_while_it_lasts() {
 
 #[test]
 fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
-    let (mut one, second) = (One::new(true), LinkId::Accepted(2));
+    let mut one = One::new(true);
+    let second = LinkId::Accepted(2);
     for (link, boot) in [(THEIRS, 1), (second, 2)] {
         one.up_as(link, 1, boot, Allowance::Full);
         assert_eq!(closes(&one.says(link, StatusMessage::Load(Load::default()))), []);
@@ -287,7 +288,9 @@ fn a_daemon_that_reaches_itself_is_not_its_own_twin() {
 
 #[test]
 fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
-    let (mut one, handovers, large) = (One::new(true), statement(192), statement(LARGEST_TO_STRANGERS));
+    let mut one = One::new(true);
+    let handovers = statement(192);
+    let large = statement(LARGEST_TO_STRANGERS);
     one.input(Input::Order(TrustOrder::Lineage(handovers.clone())));
     one.input(Input::Order(TrustOrder::Own(large.clone())));
     let sent = |message| Effect::Send { link: THEIRS, message };
@@ -301,7 +304,8 @@ fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
 
 #[test]
 fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_give_way() {
-    let (mut one, large) = (One::new(true), statement(LARGEST_TO_STRANGERS + 1));
+    let mut one = One::new(true);
+    let large = statement(LARGEST_TO_STRANGERS + 1);
     one.input(Input::Bound(true));
     one.input(Input::Order(TrustOrder::Own(large.clone())));
     one.dial();

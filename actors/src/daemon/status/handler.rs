@@ -154,7 +154,8 @@ pub struct ListenerState {
 
 impl From<&Listening> for ListenerState {
     fn from(listening: &Listening) -> Self {
-        let (address, occupancy) = (listening.endpoint().clone(), listening.occupancy());
+        let address = listening.endpoint().clone();
+        let occupancy = listening.occupancy();
         Self { address, occupancy, refusals: listening.refusals() }
     }
 }
@@ -170,7 +171,8 @@ impl StatusHandler {
         pairing: Recipient<LinkNews<StatusMessage>>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let (core, listening) = (Core::new(own, dialler.settings.hello.boot), Some(listening));
+        let core = Core::new(own, dialler.settings.hello.boot);
+        let listening = Some(listening);
         Self {
             core,
             watching: Watching::default(),

@@ -166,7 +166,8 @@ impl Network {
             }
             Effect::Linked { key, .. } => {
                 let said = &mut self.said[from][host(key)];
-                (said.linked, said.asked) = (true, false);
+                said.linked = true;
+                said.asked = false;
             }
             Effect::Failed { key, .. } => self.said[from][host(key)].asked = false,
             Effect::Lost(key) => {
@@ -253,7 +254,8 @@ impl Network {
         let hosts = [connection.sides[0].host, connection.sides[1].host];
         for (side, other) in connection.sides.iter_mut().zip([hosts[1], hosts[0]]) {
             let allowance = if trusts[side.host][other] { Allowance::Full } else { Allowance::OneMessage };
-            (side.allowance, side.known) = (allowance, true);
+            side.allowance = allowance;
+            side.known = true;
             side.inbox.push_back(Input::Up {
                 link: side.id,
                 key: key(other),
@@ -331,7 +333,8 @@ impl Network {
             Step::Suspect(at, side, suspected) => {
                 if let Some(at) = pick(at) {
                     let side = &self.connections[at].sides[side];
-                    let (host, link) = (side.host, side.id);
+                    let host = side.host;
+                    let link = side.id;
                     self.input(host, Input::Silence { link, suspected });
                 }
             }
@@ -461,7 +464,8 @@ enum Step {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let host = || 0..HOSTS;
-    let (at, side) = (|| 0..64_usize, || 0..2_usize);
+    let at = || 0..64_usize;
+    let side = || 0..2_usize;
     let step = prop_oneof![
         6 => (host(), host(), prop::bool::weighted(0.8)).prop_map(|(a, b, c)| Step::Dial(a, b, c)),
         10 => at().prop_map(Step::Greet),

@@ -186,7 +186,8 @@ impl WorkSession {
     fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
         let Some(pack) = self.arriving.take() else { return Box::pin(ready(())) };
         let (intake, _) = self.intake.get_or_insert_with(|| {
-            let ((intake, waiting), session) = (Intake::new(), context.address());
+            let (intake, waiting) = Intake::new();
+            let session = context.address();
             let request = move |large| session.do_send(SessionInput(Input::AlsoLacks(large)));
             let session = context.address();
             let tell = move |stored| match stored {
@@ -249,7 +250,8 @@ impl WorkSession {
         }
         let job = self.job.take();
         let inputs = self.deps.inputs.clone();
-        let (link, handler) = (self.client.id, self.handler.clone());
+        let link = self.client.id;
+        let handler = self.handler.clone();
         handler.do_send(SessionEvent::Ending(link));
         let cleaned = async move {
             if let Some(job) = job {
@@ -326,7 +328,9 @@ impl CoreActor for WorkSession {
                     return context
                         .notify(SessionInput(Input::Refuse("a worker knows no other peers".into())));
                 };
-                let (job, client, patience) = (self.client.id, self.client.key, settings.patience.piece);
+                let job = self.client.id;
+                let client = self.client.key;
+                let patience = settings.patience.piece;
                 let request = FetchRequest { job, client, blobs, holder, ticket, patience };
                 let ended = context.address().recipient();
                 self.fetchers.push(Fetcher::start(request, dialler, inputs.clone(), ended));

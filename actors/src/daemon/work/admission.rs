@@ -47,7 +47,8 @@ pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, Strin
 
 /// Checks whether programs can run here, as far as that is known before they have arrived.
 fn fits(native: &Native, host: &Host) -> Result<(), String> {
-    let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
+    let os = std::env::consts::OS;
+    let arch = std::env::consts::ARCH;
     if native.os != os || !runs_here(&native.arch) {
         let made = format!("{} {}", untrusted_text(&native.os, NAME), untrusted_text(&native.arch, NAME));
         return Err(format!("the engine is for {made}, this machine is {os} {arch}"));

@@ -128,8 +128,10 @@ impl InputStore {
             // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
             let mut names = [client.to_string()].into_iter().chain((2..).map(|n| format!("{client}.{n}")));
             let name = names.find(|name| !self.is_in_use(name)).ok_or(StoreError::NoJob)?;
-            let (files, wanted) = (BTreeSet::new(), HashMap::new());
-            let (workspace, laying) = (None, None);
+            let files = BTreeSet::new();
+            let wanted = HashMap::new();
+            let workspace = None;
+            let laying = None;
             self.jobs.insert(
                 id,
                 StoreJob {
@@ -207,7 +209,9 @@ impl InputStore {
     fn put(&mut self, id: LinkId, pack: &Pack, unpacked: &Unpacked) -> Result<StoredPack, StoreError> {
         self.store_and_lay_out(id, pack, unpacked)?;
         let job = self.job(id)?;
-        let (client, root, has_level) = (job.client, job.root, job.pushed.is_some() && job.wanted.is_empty());
+        let client = job.client;
+        let root = job.root;
+        let has_level = job.pushed.is_some() && job.wanted.is_empty();
         let missing = if has_level { self.survey(id, client, root)? } else { Vec::new() };
         let job = self.job(id)?;
         // Otherwise, what is missing is the next level of directories, which is on its way already.
@@ -221,13 +225,15 @@ impl InputStore {
 
     fn put_early(&mut self, id: LinkId) -> Result<usize, StoreError> {
         let packs = std::mem::take(&mut self.job(id)?.early);
-        let (mut current, mut spare) = (packs.first().map(Pack::unpack), None);
+        let mut current = packs.first().map(Pack::unpack);
+        let mut spare = None;
         for (at, pack) in packs.iter().enumerate() {
             let Some(unpacked) = current.transpose()? else { break };
             let unpack_next = || packs.get(at + 1).map(|next| next.unpack_over(spare));
             let (stored, next) = rayon::join(|| self.store_and_lay_out(id, pack, &unpacked), unpack_next);
             stored?;
-            (current, spare) = (next, Some(unpacked));
+            current = next;
+            spare = Some(unpacked);
         }
         Ok(self.job(id)?.wanted.len())
     }
@@ -390,7 +396,8 @@ fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Option<u64>> {
 /// Checks that each part belongs to a wanted blob and that the blob has the expected size.
 fn asked_for(unpacked: &Unpacked, wanted: &HashMap<Digest, Option<u64>>) -> Result<(), StoreError> {
     for part in unpacked.parts() {
-        let (digest, total) = (part.digest, part.total);
+        let digest = part.digest;
+        let total = part.total;
         let expected = match wanted.get(&digest) {
             None => return Err(StoreError::Unasked(digest)),
             Some(Some(size)) if *size != total => size.to_string(),
@@ -435,7 +442,8 @@ impl Handler<SurveyInputs> for InputStore {
         let Some(job) = self.jobs.get_mut(&asked.job).filter(|_| wants_all) else {
             return Ok(Lack::Blobs(missing));
         };
-        (job.pushed, job.early) = (Some(HashSet::new()), asked.early);
+        job.pushed = Some(HashSet::new());
+        job.early = asked.early;
         Ok(Lack::All)
     }
 }

@@ -86,7 +86,9 @@ mod tests {
 
     #[test]
     fn totals_outlast_their_runs_and_an_idle_machine_has_no_news() {
-        let (mut logbook, start, link) = (Logbook::default(), Instant::now(), LinkId::Accepted(1));
+        let mut logbook = Logbook::default();
+        let start = Instant::now();
+        let link = LinkId::Accepted(1);
         let at = |second| start + Duration::from_secs(second);
         assert_eq!(logbook.read(at(0), 0), None);
         let here = TestTally { queued: 0, running: 2, ran: 10, unexpected: 1 };

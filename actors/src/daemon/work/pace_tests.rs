@@ -185,7 +185,8 @@ fn short_tests_do_not_wait_for_their_client() {
 
 #[test]
 fn longer_tests_need_no_long_queue_and_slow_networks_do() {
-    let (tenth, second) = (Duration::from_millis(100), Duration::from_secs(1));
+    let tenth = Duration::from_millis(100);
+    let second = Duration::from_secs(1);
     let mut run = Loop::new(4, tenth, Duration::from_millis(1));
     assert!(run.run(400) < 10.2);
     assert_eq!(run.most_out, 12);

@@ -50,7 +50,10 @@ impl PermitLine {
 
     /// Gives out the permits that are due, and returns their tests.
     pub fn permit(&mut self) -> Vec<(Party, u64)> {
-        let (mut heavy, mut most, mut groups, mut new) = (0, u16::MAX, BTreeSet::new(), Vec::new());
+        let mut heavy = 0;
+        let mut most = u16::MAX;
+        let mut groups = BTreeSet::new();
+        let mut new = Vec::new();
         let mut has_serial = false;
         for InLine { party, test, exclusion, permitted } in &mut self.0 {
             let mut is_free = exclusion.group.as_deref().is_none_or(|group| groups.insert(group));

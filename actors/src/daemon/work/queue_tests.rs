@@ -149,7 +149,8 @@ fn clients_wait_until_draining_ends() {
 
 /// Returns the clients that a queue with two places begins to serve, in order.
 fn begun(inputs: impl IntoIterator<Item = Input>) -> Vec<LinkId> {
-    let (mut queue, mut effects) = (ClientQueue::new(NonZeroU16::new(2).unwrap()), Vec::new());
+    let mut queue = ClientQueue::new(NonZeroU16::new(2).unwrap());
+    let mut effects = Vec::new();
     inputs.into_iter().for_each(|input| queue.handle(input, &mut effects));
     effects
         .into_iter()
@@ -171,7 +172,8 @@ fn clients_whose_inputs_are_here_pass_another_one_but_only_a_few() {
 
 #[test]
 fn a_client_waits_for_its_workspace_to_be_cleaned_and_keeps_nobody_else_waiting() {
-    let (ending, ended) = (Input::SessionEnding(link(0)), Input::SessionEnded(link(0)));
+    let ending = Input::SessionEnding(link(0));
+    let ended = Input::SessionEnded(link(0));
     assert_eq!(begun([arrived(0, 0), ending, arrived(1, 0), arrived(2, 2), ended]), [0, 2, 1].map(link));
 }
 
@@ -205,7 +207,8 @@ proptest! {
         let mut bench = Bench::serial();
         // The waiting clients, in the simplest possible queue.
         let mut model: Vec<LinkId> = Vec::new();
-        let (mut came, mut stopped) = (0, false);
+        let mut came = 0;
+        let mut stopped = false;
         for step in steps {
             match step {
                 Step::Arrive => {

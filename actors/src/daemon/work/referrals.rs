@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn only_a_wanted_blob_has_a_source_and_only_one_in_all_rounds() {
-        let (mut referrals, blob) = (Referrals::default(), [Digest([1; 32])]);
+        let mut referrals = Referrals::default();
+        let blob = [Digest([1; 32])];
         assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
         referrals.wanted(&blob);
         assert!(matches!(referrals.refer(&[]), Referral::Refused(_)));
@@ -87,7 +88,8 @@ mod tests {
     fn many_blobs_do_not_make_many_dials() {
         let blobs: Vec<_> = (0..200).map(|number| Digest([number; 32])).collect();
         for (complete, most) in [(true, MOST_FETCHES), (false, MOST_FAILURES)] {
-            let (mut referrals, mut dials) = (Referrals::default(), 0);
+            let mut referrals = Referrals::default();
+            let mut dials = 0;
             referrals.wanted(&blobs);
             for blob in blobs.chunks(1) {
                 if referrals.refer(blob) == Referral::Followed {

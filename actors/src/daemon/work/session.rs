@@ -189,7 +189,8 @@ impl Session {
             }
             (Input::Surveyed(missing), SessionState::Surveying) => self.surveyed(now, missing, effects),
             (Input::LacksAll, SessionState::Surveying) => {
-                (self.state, self.until) = (SessionState::Receiving, Some(now + self.patience.pack));
+                self.state = SessionState::Receiving;
+                self.until = Some(now + self.patience.pack);
                 effects.push(Effect::Send(WorkMessage::WantAll));
             }
             (Input::AlsoLacks(large), SessionState::Receiving) => self.want(&large, effects),
@@ -263,7 +264,8 @@ impl Session {
             },
             (WorkMessage::Packet(bytes), SessionState::Asked) => match admit(&bytes, &self.policy) {
                 Ok(packet) => {
-                    (self.tests, self.max_heavy) = (packet.tests, packet.max_heavy);
+                    self.tests = packet.tests;
+                    self.max_heavy = packet.max_heavy;
                     effects.push(Effect::Admitted(Box::new(packet)));
                     effects.extend(self.early.take().map(Effect::Early));
                     self.survey(effects);

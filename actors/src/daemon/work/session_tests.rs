@@ -30,7 +30,9 @@ pub(super) fn handle(
     now: Instant,
     input: Input,
 ) -> Vec<Effect> {
-    let (mut effects, mut outer, mut allotted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut effects = Vec::new();
+    let mut outer = Vec::new();
+    let mut allotted = Vec::new();
     session.handle(now, input, &mut effects);
     for effect in effects {
         match effect {
@@ -227,7 +229,8 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     bench.said(signed());
     let blob = |number| vec![Digest([number; 32])];
     bench.input(Input::Surveyed([1, 2, 3].map(blob).concat()));
-    let (holder, ticket) = (policy().own, Ticket::default);
+    let holder = policy().own;
+    let ticket = Ticket::default;
     let elsewhere = |number| WorkMessage::Elsewhere { blobs: blob(number), holder, ticket: ticket() };
     let fetch = |number| Effect::Fetch { blobs: blob(number), holder, ticket: ticket() };
     let want = |number| Effect::Send(WorkMessage::Want(blob(number)));

@@ -34,7 +34,9 @@ fn take(sharing: &mut Sharing, input: Input) -> Vec<Allotment> {
 
 /// Returns the times of the results of each run. Checks at each moment what runs together.
 fn simulate(slots: u16, mut runs: Vec<Run>) -> Vec<Vec<u64>> {
-    let (mut sharing, zero, mut next) = (Sharing::new(slots, false), Instant::now(), Some(0));
+    let mut sharing = Sharing::new(slots, false);
+    let zero = Instant::now();
+    let mut next = Some(0);
     while let Some(now) = next {
         let mut demands = VecDeque::new();
         for (number, run) in runs.iter_mut().enumerate() {

@@ -25,7 +25,8 @@ impl Confinement {
     /// # Errors
     /// The step that failed. The process is then half confined, and has to exit.
     pub(crate) fn enter(&self, tmpfs: Option<u64>) -> Result<bool, ConfineError> {
-        let (full, is_root) = (self.extent == Extent::Full, geteuid().is_root());
+        let full = self.extent == Extent::Full;
+        let is_root = geteuid().is_root();
         let visible = Visible::of(self)?;
         if full {
             // The list is that of the current network namespace.

@@ -24,7 +24,8 @@ pub(super) fn prepare_child() -> Result<(), ConfineError> {
 
 /// Enters a new user namespace in which user and group keep their ids.
 pub(super) fn enter_user() -> io::Result<()> {
-    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    let user = geteuid().as_raw();
+    let group = getegid().as_raw();
     // After a change of user, the files below belong to root.
     set_dumpable_behavior(DumpableBehavior::Dumpable)?;
     unshare(CloneFlags::CLONE_NEWUSER)?;

@@ -30,7 +30,8 @@ fn maps(map: &str, id: u32) -> bool {
 
 /// Changes user and group to this id, without other groups.
 pub(super) fn change_to(id: u32) -> Result<(), ConfineError> {
-    let (user, group) = (Uid::from_raw(id), Gid::from_raw(id));
+    let user = Uid::from_raw(id);
+    let group = Gid::from_raw(id);
     set_thread_groups(&[])
         .and_then(|()| set_thread_res_gid(group, group, group))
         .and_then(|()| set_thread_res_uid(user, user, user))

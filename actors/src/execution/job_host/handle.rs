@@ -90,8 +90,9 @@ impl JobHost {
         // One for the supervisor, and one for the job host.
         shared.send(setup)?;
         shared.send(setup)?;
-        let ((orders, stdin), (stdout, events), (stderr, errors)) =
-            (pipe::pipe()?, pipe::pipe()?, pipe::pipe()?);
+        let (orders, stdin) = pipe::pipe()?;
+        let (stdout, events) = pipe::pipe()?;
+        let (stderr, errors) = pipe::pipe()?;
         let mut supervisor = Command::new(program)
             .arg0("flotilla")
             .args(args)
@@ -104,7 +105,8 @@ impl JobHost {
         let writer = actix_rt::spawn(Rc::clone(&shared).write_orders(orders)).abort_handle();
         let (ending, ended) = watch::channel(());
         let host = Self { shared: Rc::clone(&shared), writer: writer.clone(), ended };
-        let (codec, credit) = (setup.event_codec(), LocalPool::credit(setup.jobs));
+        let codec = setup.event_codec();
+        let credit = LocalPool::credit(setup.jobs);
         actix_rt::spawn(async move {
             let read = async {
                 let read = shared.read_events(events, codec, credit).await;
@@ -230,7 +232,8 @@ impl HostChannel {
             HostEvent::Started(lease) => {
                 if let Some((case, started @ false)) = self.open.borrow_mut().get_mut(&lease) {
                     *started = true;
-                    let (name, timeout) = (case.name.clone(), case.timeout);
+                    let name = case.name.clone();
+                    let timeout = case.timeout;
                     events(ExecutorEventKind::Started { lease: LeaseId(lease), name, timeout });
                 }
             }

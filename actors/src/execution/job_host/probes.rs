@@ -34,7 +34,8 @@ fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), Stri
     let client = setup.client.clone().unwrap_or_default();
     let mut argv = vec![launcher.root().join(program).into_os_string()];
     argv.extend(args.iter().map(Into::into));
-    let (env, marker) = (Default::default(), setup.run.value(PROBE));
+    let env = Default::default();
+    let marker = setup.run.value(PROBE);
     let launch = Launch::plain(&argv, &env, &[], &marker);
     let limits = Limits {
         timeout: PROBE_TIME.saturating_sub(begun.elapsed()),

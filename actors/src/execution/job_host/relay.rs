@@ -101,7 +101,8 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     outbox.send(&HostEvent::Ready);
     let control = pool.control();
     let mut orders = BufReader::with_capacity(PIPE, orders);
-    let (mut paused, mut batch) = (Vec::new(), Vec::new());
+    let mut paused = Vec::new();
+    let mut batch = Vec::new();
     while let Ok(order) = read_frame(&mut orders) {
         if !matches!(order, HostOrder::Run { .. }) {
             pool.run(std::mem::take(&mut batch));

@@ -92,7 +92,9 @@ impl JobLimits {
 
 impl std::fmt::Display for JobLimits {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (memory, disk, seconds) = (self.memory >> 20, self.disk >> 20, self.time.as_secs());
+        let memory = self.memory >> 20;
+        let disk = self.disk >> 20;
+        let seconds = self.time.as_secs();
         write!(f, "{memory} MiB of memory, {} processes, {disk} MiB of files, {seconds} s", self.processes)
     }
 }

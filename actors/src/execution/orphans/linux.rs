@@ -109,7 +109,8 @@ impl Orphans {
     /// time.
     fn mark_until(&self, pid: Pid, until: Instant) -> Mark {
         loop {
-            let (mark, now) = (procfs::mark(pid, &self.needle), Instant::now());
+            let mark = procfs::mark(pid, &self.needle);
+            let now = Instant::now();
             if mark != Mark::Unknown || now >= until || ends_until(pid, now + EXEC.min(until - now)) {
                 return mark;
             }

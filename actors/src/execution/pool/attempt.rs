@@ -137,7 +137,8 @@ fn run_case(
     let argv = surroundings.command(case.argv(root, &setup.builtin, compiled.as_deref()), setup);
     let marker = setup.run.value(lease);
     let orphans = setup.orphans.as_ref().map(|orphans| (orphans, lease));
-    let (env, wiring) = (&*surroundings.env, surroundings.wiring());
+    let env = &*surroundings.env;
+    let wiring = surroundings.wiring();
     let launch = Launch { argv: &argv, env, unset: &case.unset_env, marker: &marker, orphans, wiring };
     let limits = limits(&case, setup);
     started(&case);
@@ -161,7 +162,8 @@ fn run_case(
             if !setup.trials.confirm(&case, run_trial) {
                 return LeaseResult::Withdrawn;
             }
-            let (expected, compiled) = (expected.as_deref(), compiled.as_deref());
+            let expected = expected.as_deref();
+            let compiled = compiled.as_deref();
             let run = RunEvidence { expected, compiled, ..evidence(&case, setup) }.of(output, judgement);
             LeaseResult::of_run(case, run, unreadable)
         }
@@ -174,7 +176,8 @@ fn run_case(
 
 /// Returns the evidence of a test that has neither an expected file nor a made one.
 fn evidence<'a>(case: &'a TestCase, setup: &'a Setup) -> RunEvidence<'a> {
-    let (root, client) = (setup.launcher.root(), setup.client.as_ref());
+    let root = setup.launcher.root();
+    let client = setup.client.as_ref();
     RunEvidence { case, expected: None, root, compiled: None, client, cap: setup.output_cap }
 }
 
@@ -247,7 +250,8 @@ fn until_judged<E>(
 ) -> Result<Option<(Output, Judgement)>, E> {
     let mut judging = Judging::new(&case.judge, expected);
     let mut spent = Duration::ZERO;
-    let (mut memory, mut started) = (Memory::default(), None);
+    let mut memory = Memory::default();
+    let mut started = None;
     loop {
         let limits = Limits { timeout: limits.timeout.saturating_sub(spent), ..limits };
         let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));

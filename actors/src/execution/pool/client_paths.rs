@@ -50,7 +50,8 @@ impl ClientPaths {
         if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
             return;
         }
-        let (bytes, tail) = ([&*head, &*tail].concat(), tail.len());
+        let bytes = [&*head, &*tail].concat();
+        let tail = tail.len();
         *stream = Captured { total: cut.saturating_add(bytes.len() as u64), bytes, tail };
     }
 
@@ -222,7 +223,8 @@ mod tests {
             lengths in prop::collection::vec(1..9_usize, 0..20),
         ) {
             let client = client();
-            let (mut rewriter, mut stream) = (Rewriter::new(Some(&client)), Vec::new());
+            let mut rewriter = Rewriter::new(Some(&client));
+            let mut stream = Vec::new();
             let mut rest = text.as_bytes();
             for length in lengths.into_iter().chain([text.len()]) {
                 let (piece, more) = rest.split_at(rest.len().min(length));

@@ -41,7 +41,8 @@ pub(super) fn name_origins(
         if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
             continue;
         }
-        let (bytes, tail) = ([&*head, &*tail].concat(), tail.len());
+        let bytes = [&*head, &*tail].concat();
+        let tail = tail.len();
         *stream = Captured { total: stream.cut().saturating_add(bytes.len() as u64), bytes, tail };
     }
 }

@@ -80,7 +80,8 @@ impl ProcessRunner {
                 let mut known = None;
                 let attempted = catch_unwind(AssertUnwindSafe(|| {
                     let mut started = |case: &TestCase| {
-                        let (name, timeout) = (case.name.clone(), case.timeout);
+                        let name = case.name.clone();
+                        let timeout = case.timeout;
                         known = Some(name.clone());
                         stop_signal.output.starts(&name);
                         self.report(ExecutorEventKind::Started { lease, name, timeout });

@@ -65,7 +65,8 @@ impl ScratchDir {
     /// disk before it is needed.
     pub(super) fn new(scratch: &Path, worker_index: usize) -> Self {
         let dir = scratch.join(format!("compiled-{worker_index}"));
-        let (file, harness) = (ReusedFile::default(), ReusedFile::default());
+        let file = ReusedFile::default();
+        let harness = ReusedFile::default();
         Self {
             scratch: scratch.to_owned(),
             dir,
@@ -120,14 +121,16 @@ impl ScratchDir {
         match self.write(&path, &file, harness.as_deref()).and_then(|()| self.lay_beside(recipe, root)) {
             Ok(()) => Ok(path),
             Err(source) => {
-                (self.file, self.harness) = (ReusedFile::default(), ReusedFile::default());
+                self.file = ReusedFile::default();
+                self.harness = ReusedFile::default();
                 Err(ScratchError::Write { path, source })
             }
         }
     }
 
     fn write(&mut self, path: &Path, file: &[u8], harness: Option<&[u8]>) -> io::Result<()> {
-        let (scratch, dir) = (&self.scratch, &self.dir);
+        let scratch = &self.scratch;
+        let dir = &self.dir;
         let make = || {
             scratch::make(scratch)?;
             scratch::make(dir)

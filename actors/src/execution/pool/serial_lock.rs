@@ -27,7 +27,8 @@ pub(super) struct SerialLock {
 impl SerialLock {
     /// Waits for the lock. `None` if the test was stopped meanwhile.
     pub(super) fn take(stop_signal: &StopSignal) -> Option<Self> {
-        let (begun, mut told) = (Instant::now(), false);
+        let begun = Instant::now();
+        let mut told = false;
         let mut wait = |name| loop {
             match bind(name) {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}

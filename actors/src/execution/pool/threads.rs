@@ -32,7 +32,9 @@ impl PoolThreads {
         answers: EventSink,
     ) -> io::Result<Self> {
         let control = Arc::new(Control::new(jobs, setup)?);
-        let (threads, shared, sink) = (jobs.get(), Arc::clone(&control), Arc::clone(&answers));
+        let threads = jobs.get();
+        let shared = Arc::clone(&control);
+        let sink = Arc::clone(&answers);
         let runner = move || ProcessRunner {
             executor,
             worker_index: shared.worker_index(),

@@ -33,8 +33,8 @@ pub(super) fn pass(
     let setup = &control.setup;
     let root = setup.launcher.root();
     let file = scratch_dir.put(&warm.recipe, root).ok()?;
-    let (argv, marker) =
-        (case.argv_with(&warm.args, root, &setup.builtin, Some(&file)), setup.run.value(lease));
+    let argv = case.argv_with(&warm.args, root, &setup.builtin, Some(&file));
+    let marker = setup.run.value(lease);
     let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
     let limits = Limits { timeout: case.timeout.min(MOST_TIME), grace: None, abort: false, cap: MOST_OUTPUT };
     let run = |engine: &mut _| worker.run_warm(engine, &file, limits, stop_signal);

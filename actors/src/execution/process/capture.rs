@@ -250,7 +250,8 @@ mod tests {
             cap in 0..20_usize,
         ) {
             let whole = pieces.concat();
-            let (mut kept, mut long) = (KeptOutput::new(cap), Vec::new());
+            let mut kept = KeptOutput::new(cap);
+            let mut long = Vec::new();
             pieces.iter().for_each(|piece| kept.add(piece, &mut |bytes| long.extend_from_slice(bytes)));
             let captured = kept.finish();
             if whole.len() <= cap {

@@ -247,7 +247,8 @@ mod tests {
         let idle = Idle::start();
         let pid = idle.0;
         for was_stopped in [false, true] {
-            let (begun, before) = (Instant::now(), idle.1.now());
+            let begun = Instant::now();
+            let before = idle.1.now();
             let paused = idle.1.pause();
             while stopped_by(pid).is_none() || paused.since.elapsed() < Duration::from_millis(50) {
                 std::thread::yield_now();

@@ -34,7 +34,8 @@ pub(super) struct Meter {
 impl Meter {
     /// Creates the meter of a process that was started at `begun`. Nothing is read unless `wanted`.
     pub(super) fn new(pid: Pid, begun: Instant, wanted: bool) -> Self {
-        let (source, seen) = (wanted.then(|| MemorySource::new(pid)), Memory::default());
+        let source = wanted.then(|| MemorySource::new(pid));
+        let seen = Memory::default();
         Self { source, begun, last: begun, next: begun + FIRST, seen }
     }
 

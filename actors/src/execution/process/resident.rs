@@ -47,7 +47,8 @@ impl Resident {
         let (socket, theirs) = UnixStream::pair()?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
-        let ((out, out_end), (err, err_end)) = (io::pipe()?, io::pipe()?);
+        let (out, out_end) = io::pipe()?;
+        let (err, err_end) = io::pipe()?;
         let mut command = launcher.command(launch).map_err(io::Error::other)?;
         let child = command.stdin(OwnedFd::from(theirs)).stdout(out_end).stderr(err_end).spawn()?;
         let command = (launch.argv.to_vec(), launch.env.clone(), launch.unset.to_vec());

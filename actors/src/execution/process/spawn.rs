@@ -23,7 +23,8 @@ pub(super) fn in_place(command: &Command, arg0: &OsStr, streams: [BorrowedFd<'_>
     let env = command.get_envs().filter_map(|(name, value)| {
         Some(CString::new([name.as_encoded_bytes(), b"=", value?.as_encoded_bytes()].concat()))
     });
-    let (args, env) = (args.collect::<Result<Vec<_>, _>>()?, env.collect::<Result<Vec<_>, _>>()?);
+    let args = args.collect::<Result<Vec<_>, _>>()?;
+    let env = env.collect::<Result<Vec<_>, _>>()?;
     let mut actions = PosixSpawnFileActions::init()?;
     for (number, stream) in (0..).zip(streams) {
         actions.add_dup2(stream.as_raw_fd(), number)?;
@@ -55,7 +56,8 @@ mod tests {
         let script =
             "read -r _ _ _ _ group _ </proc/$$/stat; echo $0 $A$HOME $((group - $$)); echo no >&2; exit 3";
         command.args(["-c", script]).env("A", "1");
-        let (null, (out, end)) = (File::open("/dev/null").unwrap(), io::pipe().unwrap());
+        let null = File::open("/dev/null").unwrap();
+        let (out, end) = io::pipe().unwrap();
         let streams = [null.as_fd(), end.as_fd(), null.as_fd()];
         let child = in_place(&command, "sh".as_ref(), streams).unwrap();
         let missing = in_place(&Command::new("/nowhere"), "sh".as_ref(), streams).unwrap_err();

@@ -50,7 +50,8 @@ impl StopSignal {
     /// No descriptors are left.
     pub fn new() -> io::Result<Self> {
         let (waiting, waking) = io::pipe()?;
-        let (clock, output) = (ProcessClock::default(), LiveOutput::default());
+        let clock = ProcessClock::default();
+        let output = LiveOutput::default();
         Ok(Self { clock, output, state: Mutex::default(), waiting, waking })
     }
 

@@ -324,7 +324,8 @@ fn while_running_for(
     let stop_signal = StopSignal::new().unwrap();
     stop_signal.begin(LeaseId(1));
     let ended = thread::scope(|scope| {
-        let (name, stop_signal) = (file.to_str().unwrap(), &stop_signal);
+        let name = file.to_str().unwrap();
+        let stop_signal = &stop_signal;
         let running = scope.spawn(move || {
             run_words(&mut worker, &["/bin/sh", "-c", script, name], limits, stop_signal).unwrap()
         });

@@ -38,7 +38,9 @@ impl Worker {
         limits: Limits,
         stop_signal: &StopSignal,
     ) -> Option<Output> {
-        let (clock, started, [out, err]) = (&stop_signal.clock, SystemTime::now(), engine.sources().ok()?);
+        let clock = &stop_signal.clock;
+        let started = SystemTime::now();
+        let [out, err] = engine.sources().ok()?;
         let number = engine.tests.wrapping_add(engine.offset);
         let line = format!("{} {}\n", number, file.to_str().filter(|path| !path.contains('\n'))?);
         let ask = || match (&engine.socket).write_all(line.as_bytes()) {
@@ -47,7 +49,8 @@ impl Worker {
             written => written.map(|()| engine.pid()),
         };
         let (_, begun) = clock.start(ask).ok()?;
-        let (mut long_out, mut long_err) = (|_: &[u8]| {}, |_: &[u8]| {});
+        let mut long_out = |_: &[u8]| {};
+        let mut long_err = |_: &[u8]| {};
         let mut streams =
             [Stream::new(out, limits.cap, &mut long_out), Stream::new(err, limits.cap, &mut long_err)];
         let age = || clock.now().saturating_duration_since(begun);

@@ -199,7 +199,9 @@ impl Worker {
         ];
         let files = streams[0].is_file().then_some(READ_FILES);
         let mut phase = Phase::Running { deadline: begun.checked_add(limits.timeout) };
-        let (mut timed_out, mut stopped, mut ended) = (false, false, false);
+        let mut timed_out = false;
+        let mut stopped = false;
+        let mut ended = false;
         while !ended {
             // The clock is read before the process is looked at: this thread may be stopped for a while in between, and a
             // process that ended meanwhile did not time out.
@@ -263,7 +265,8 @@ impl Worker {
             Exit::Signal(SIGKILL)
         };
         let [stdout, stderr] = streams.map(Stream::finish);
-        let (memory, started) = (meter.seen(), Some(started));
+        let memory = meter.seen();
+        let started = Some(started);
         let rest = never_started().output;
         let output =
             Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, ..rest };

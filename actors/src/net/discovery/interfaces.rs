@@ -82,7 +82,8 @@ mod tests {
     }
 
     fn v6(name: &str, ip: &str) -> Interface {
-        let (ip, netmask) = (ip.parse().unwrap(), "ffff:ffff:ffff:ffff::".parse().unwrap());
+        let ip = ip.parse().unwrap();
+        let netmask = "ffff:ffff:ffff:ffff::".parse().unwrap();
         let addr = IfAddr::V6(Ifv6Addr { ip, netmask, prefixlen: 64, broadcast: None });
         Interface { addr, ..v4(name, [0; 4], 8) }
     }

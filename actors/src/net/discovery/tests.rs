@@ -196,7 +196,8 @@ async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
     let one = host(15, on_loopback(free_port()), Vec::new());
     let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
     let bind = async || tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let (noisy, stranger) = (bind().await, bind().await);
+    let noisy = bind().await;
+    let stranger = bind().await;
     let port = |socket: &tokio::net::UdpSocket| socket.local_addr().unwrap().port();
     let mut forged = announcement_from(16, 1, port(&noisy));
     forged[DATAGRAM_SIZE - 1] ^= 1;
@@ -220,7 +221,8 @@ async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
 #[actix_rt::test]
 async fn peers_without_a_common_group_find_each_other_by_a_static_address() {
     // Different ports simulate a network without multicast and broadcast.
-    let (here, there) = (free_port(), free_port());
+    let here = free_port();
+    let there = free_port();
     let other = host(21, on_loopback(there), Vec::new());
     let one = host(22, on_loopback(here), vec![SocketAddr::from((Ipv4Addr::LOCALHOST, there))]);
     other.until("it is told", |census| sees(census, &one)).await;

@@ -220,7 +220,11 @@ proptest! {
     ) {
         let mut now = Instant::now();
         let mut core = Core::new(now, OURS, Timing::default());
-        let (mut greeted, mut up, mut over, mut suspected, mut delivering) = (false, false, false, false, false);
+        let mut greeted = false;
+        let mut up = false;
+        let mut over = false;
+        let mut suspected = false;
+        let mut delivering = false;
         // Few random sequences begin like a real link, so some are given such a beginning.
         let beginning = [(0, Input::Secured(Allowance::Full)), (0, Input::Hello(hello(1, 2)))][beginning].to_vec();
         let steps = beginning.into_iter().chain(steps);

@@ -277,8 +277,12 @@ mod tests {
     fn quotas_hold_per_key_and_for_strangers_and_in_all_and_places_come_back() {
         let gate = Gate::new(Quotas { links: 4, per_key: 2, strangers: 1, ..Quotas::default() });
         let mut slot = slots(&gate);
-        let (friend, stranger) = (Fingerprint([1; 32]), Fingerprint([2; 32]));
-        let (one, two, three, four) = (slot(), slot(), slot(), slot());
+        let friend = Fingerprint([1; 32]);
+        let stranger = Fingerprint([2; 32]);
+        let one = slot();
+        let two = slot();
+        let three = slot();
+        let four = slot();
         assert_eq!(one.admit_key(friend, Allowance::Full), Ok(()));
         assert_eq!(two.admit_key(friend, Allowance::Full), Ok(()));
         assert!(three.admit_key(friend, Allowance::Full).is_err());

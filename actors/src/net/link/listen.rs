@@ -92,7 +92,8 @@ pub struct SecureListener {
 
 impl SecureListener {
     pub(crate) fn bind(address: SocketAddr, tls: Tls) -> io::Result<Self> {
-        let (listener, gate) = (Listener::bind(address.into())?, Gate::new(Quotas::default()));
+        let listener = Listener::bind(address.into())?;
+        let gate = Gate::new(Quotas::default());
         Ok(Self { listener, gate, tls, arrivals: Cell::new(0) })
     }
 
@@ -180,8 +181,10 @@ async fn accept<M: WireMessage>(
         let arrival = Arrival { from: address.address().ip(), number: settings.records.next_number() };
         let is_trusted = |key| tls.admission.allowance(key) == Some(Allowance::Full);
         let slot = Rc::new(gate.enter(arrival, settings.records.is_familiar(arrival.from, is_trusted)));
-        let (id, securing) = (LinkId::Accepted(arrival.number), accepted(socket, &tls, Rc::clone(&slot)));
-        let (settings, admission) = (Rc::clone(&settings), tls.admission.clone());
+        let id = LinkId::Accepted(arrival.number);
+        let securing = accepted(socket, &tls, Rc::clone(&slot));
+        let settings = Rc::clone(&settings);
+        let admission = tls.admission.clone();
         Link::new(id, address, securing, admission, settings, Some(slot), owner.clone()).start();
     }
 }

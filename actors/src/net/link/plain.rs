@@ -38,7 +38,8 @@ impl<M: WireMessage> Link<M> {
         let anybody = Identity::anonymous();
         let secured = Secured { stream, key: anybody.public_key(), exporter: [0; 32] };
         let admission = Admission::TrustedKeys(TrustedKeys::from_iter([anybody.fingerprint()]));
-        let (securing, place) = (Box::pin(async { Ok(secured) }), Endpoint::Unix("a pipe".into()));
+        let securing = Box::pin(async { Ok(secured) });
+        let place = Endpoint::Unix("a pipe".into());
         Self::new(LinkId::Dialled(id), place, securing, admission, settings, None, owner).start()
     }
 }

@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn an_address_is_familiar_until_its_key_moves_or_loses_trust() {
-        let (records, key) = (LinkRecords::default(), Fingerprint([1; 32]));
+        let records = LinkRecords::default();
+        let key = Fingerprint([1; 32]);
         let [old, new] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]));
         records.linked(key, old);
         assert!(records.is_familiar(old, |_| true) && !records.is_familiar(new, |_| true));

@@ -373,7 +373,8 @@ impl Core {
         way: Way,
         effects: &mut Vec<Effect>,
     ) {
-        let (fingerprint, mut presence) = (datagram.fingerprint, datagram.presence);
+        let fingerprint = datagram.fingerprint;
+        let mut presence = datagram.presence;
         let ticket = self.last_ticket + 1;
         let news = self.table.change(fingerprint, |entry| {
             let before = entry.presence;

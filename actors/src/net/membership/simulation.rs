@@ -178,7 +178,8 @@ fn cost_one_of_them_little(size: usize) {
     let minutes = 5;
     group.run(Duration::from_secs(10 + 60 * minutes));
     let (received, sent) = group.take_most();
-    let (received, sent) = (received / minutes as usize, sent / minutes as usize);
+    let received = received / minutes as usize;
+    let sent = sent / minutes as usize;
     println!("{size} peers, a minute: {received} bytes received, {sent} sent");
     assert!(group.cores.iter().all(|core| core.count() == size - 1));
     assert!(received <= 60_000 && sent <= 1_000);

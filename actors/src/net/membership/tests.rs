@@ -166,7 +166,8 @@ fn a_label_is_learnt_from_either_form_and_kept_until_a_restart() {
 #[test]
 fn link_local_addresses_come_last() {
     let mut host = Host::new(8);
-    let (local, global) = ("[fe80::1%2]:9993".parse().unwrap(), "[fd91::1]:9993".parse().unwrap());
+    let local = "[fe80::1%2]:9993".parse().unwrap();
+    let global = "[fd91::1]:9993".parse().unwrap();
     for (sequence, from) in [(1, global), (1, local), (2, global), (3, local)] {
         host.at(seconds(1), heard_as(1, DatagramKind::Announce, presence(1, sequence), from, Way::Group));
         let peer = host.core.peer(name(1)).unwrap();

@@ -162,7 +162,8 @@ impl Core {
 
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.
 fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attempt) -> Option<TestReport> {
-    let (refuted, earlier) = (None, Vec::new());
+    let refuted = None;
+    let earlier = Vec::new();
     let as_expected = ending.as_expected()?;
     match ending {
         LeaseResult::Judged(judged) => Some(TestReport {
@@ -238,7 +239,8 @@ mod tests {
     }
 
     fn verdict(core: &mut Core, test: u64, ending: LeaseResult) -> Vec<Event> {
-        let (test, earlier) = (CaseId(test), Vec::new());
+        let test = CaseId(test);
+        let earlier = Vec::new();
         handled(core, AggregatorMsg::Verdict { test, attempt: attempt(1, ending), earlier, refuted: None })
     }
 
@@ -263,7 +265,8 @@ mod tests {
     /// Starts a test on this machine and one on a peer, each with a deadline of 30 s, two seconds apart.
     fn started(core: &mut Core, begun: Moment) {
         for (test, place) in [(1, Place::Local), (2, Place::Peer("bob".into()))] {
-            let (id, timeout) = (CaseId(test), Duration::from_secs(30));
+            let id = CaseId(test);
+            let timeout = Duration::from_secs(30);
             let kind = EventKind::Started { test: id, name: fake::name(id), place, timeout };
             core.handle(begun.after(2 * (test - 1)), AggregatorMsg::Event(kind), &mut Vec::new());
         }
@@ -370,8 +373,8 @@ mod tests {
     fn a_peer_that_differs_is_named_before_the_result() {
         let mut core = Core::new(VerdictPolicy::default(), Instant::now());
         let attempt = attempt(2, judged(Outcome::Pass, Outcome::Pass));
-        let (test, refuted) =
-            (CaseId(1), Some(Box::new(Attempt { place: Place::Peer("bob".into()), ..attempt.clone() })));
+        let test = CaseId(1);
+        let refuted = Some(Box::new(Attempt { place: Place::Peer("bob".into()), ..attempt.clone() }));
         let effects =
             handled(&mut core, AggregatorMsg::Verdict { test, attempt, earlier: Vec::new(), refuted });
         let notice = "fake/1 (default) failed on bob, but not when it was rerun here";
@@ -391,7 +394,8 @@ mod tests {
             assert!(
                 matches!(&effects[..], [Event { kind: EventKind::Rerun(report), .. }] if !report.as_expected)
             );
-            let (good, earlier) = (attempt(3, judged(Outcome::Pass, Outcome::Pass)), vec![fail(1), fail(2)]);
+            let good = attempt(3, judged(Outcome::Pass, Outcome::Pass));
+            let earlier = vec![fail(1), fail(2)];
             let effects =
                 handled(&mut core, AggregatorMsg::Verdict { test, attempt: good, earlier, refuted: None });
             let attempts: Vec<_> = report(&effects).attempts().map(|one| one.attempt).collect();

@@ -56,7 +56,8 @@ pub struct Progress {
 impl Progress {
     /// Creates the progress of a run that began at `begun`.
     pub fn new(begun: Instant) -> Self {
-        let (running, flaky) = (BTreeMap::new(), Vec::new());
+        let running = BTreeMap::new();
+        let flaky = Vec::new();
         Self { begun, stats: RunStats::default(), running, flaky, peers: BTreeMap::new() }
     }
 
@@ -75,10 +76,12 @@ impl Progress {
         let elapsed = self.elapsed(now.instant);
         match &kind {
             EventKind::Listed { tests, complete } => {
-                (self.stats.listed, self.stats.listing_complete) = (*tests, *complete);
+                self.stats.listed = *tests;
+                self.stats.listing_complete = *complete;
             }
             EventKind::Started { test, name, place, timeout } => {
-                let (name, place) = (name.clone(), place.clone());
+                let name = name.clone();
+                let place = place.clone();
                 let running = RunningTest { name, place, since: elapsed, timeout: *timeout };
                 self.running.insert(*test, Running { test: running, slow: false });
             }
@@ -160,7 +163,8 @@ impl Progress {
     /// Returns the end of the run: the summary, the tests without a verdict, and the flaky tests and peers recorded so
     /// far.
     pub fn end(&mut self, summary: Summary, not_run: Vec<CaseId>) -> RunEnd {
-        let (flaky, peers) = (std::mem::take(&mut self.flaky), std::mem::take(&mut self.peers));
+        let flaky = std::mem::take(&mut self.flaky);
+        let peers = std::mem::take(&mut self.peers);
         RunEnd { not_run, flaky, peers, ..RunEnd::of(summary) }
     }
 
@@ -206,7 +210,8 @@ impl Progress {
             PeerPart::Joined { sent } => {
                 let share = share.or_default();
                 // The peer may have returned after it was out.
-                (share.sent, share.out) = (Some(share.sent.unwrap_or_default() + *sent), None);
+                share.sent = Some(share.sent.unwrap_or_default() + *sent);
+                share.out = None;
             }
             PeerPart::Out { reason } => share.or_default().out = Some(reason.clone()),
         }

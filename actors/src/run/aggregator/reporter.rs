@@ -91,7 +91,8 @@ mod tests {
     use super::*;
 
     fn of(kind: EventKind) -> Event {
-        let (at, elapsed) = (SystemTime::UNIX_EPOCH, Duration::ZERO);
+        let at = SystemTime::UNIX_EPOCH;
+        let elapsed = Duration::ZERO;
         Event { at, elapsed, stats: RunStats::default(), kind }
     }
 
@@ -133,7 +134,8 @@ mod tests {
     fn nothing_reaches_a_reporter_after_the_end_of_the_run() {
         let calls = Rc::default();
         let mut reporters = Reporters::new(vec![Box::new(Counting(Rc::clone(&calls)))]);
-        let (progress, now) = (Progress::new(Instant::now()), Moment::now());
+        let progress = Progress::new(Instant::now());
+        let now = Moment::now();
         let status = progress.status(now);
         reporters.tick(&status);
         let summary = Summary {

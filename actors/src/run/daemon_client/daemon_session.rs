@@ -136,7 +136,8 @@ impl DaemonSession {
     /// Reports the durations that tests had under `configuration`.
     pub fn inform_durations(&self, configuration: &str, tests: &[TestDuration]) {
         for tests in tests.chunks(MOST_DURATIONS) {
-            let (configuration, tests) = (configuration.to_owned(), tests.to_vec());
+            let configuration = configuration.to_owned();
+            let tests = tests.to_vec();
             self.request(Request::SendMessage(Question::InformDurations { configuration, tests }));
         }
     }
@@ -321,7 +322,8 @@ mod tests {
     #[test]
     fn a_peer_that_was_trusted_only_through_another_comes_with_the_command_that_keeps_it() {
         let named = |number, name: &str| PeerView { name: Some(name.into()), ..view(number, true, false) };
-        let (beta, mut gamma) = (named(1, "beta"), named(2, "gamma"));
+        let beta = named(1, "beta");
+        let mut gamma = named(2, "gamma");
         gamma.chain = vec![beta.fingerprint, gamma.fingerprint];
         let mut known = KnownPeers::new(&[beta, gamma]);
         let changes = known.changes(&[view(1, false, true), view(2, false, false)]);
@@ -348,11 +350,13 @@ mod tests {
     #[test]
     fn a_peer_that_returns_or_moves_is_reported_once() {
         let at = |address: &str, obstacle: Option<&str>| {
-            let (address, obstacle) = (Some(address.to_owned()), obstacle.map(str::to_owned));
+            let address = Some(address.to_owned());
+            let obstacle = obstacle.map(str::to_owned);
             [PeerView { address, obstacle, ..view(1, true, false) }]
         };
         let usable = |name: &str, address: &str| {
-            let (name, address) = (name.to_owned(), address.parse().unwrap());
+            let name = name.to_owned();
+            let address = address.parse().unwrap();
             [PeerChange::Usable(Target {
                 name,
                 reach: crate::run::proxy::Reach::Port(address),

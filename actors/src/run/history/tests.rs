@@ -114,7 +114,8 @@ fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
 }
 
 fn event(kind: flotilla_messages::EventKind) -> flotilla_messages::Event {
-    let (at, elapsed) = (std::time::SystemTime::UNIX_EPOCH, Duration::ZERO);
+    let at = std::time::SystemTime::UNIX_EPOCH;
+    let elapsed = Duration::ZERO;
     flotilla_messages::Event { at, elapsed, stats: Default::default(), kind }
 }
 
@@ -170,7 +171,8 @@ fn two_writers_at_once_lose_nothing() {
     let barrier = Barrier::new(2);
     std::thread::scope(|scope| {
         for writer in 0..2 {
-            let (path, barrier) = (&path, &barrier);
+            let path = &path;
+            let barrier = &barrier;
             scope.spawn(move || {
                 // Either both threads create the file, or one of them does.
                 barrier.wait();

@@ -64,7 +64,8 @@ impl Binaries {
 
     /// Returns the program for a platform. Fails if it is missing or unreadable.
     pub(super) async fn of(&self, platform: &str) -> Result<WorkerBinary, String> {
-        let (name, own) = (format!("runner-{platform}"), own_platform());
+        let name = format!("runner-{platform}");
+        let own = own_platform();
         let path = match self.dir.as_ref().map(|dir| dir.join(&name)) {
             Some(path) if path.exists() => path,
             _ if platform == own => self.own.clone(),
@@ -100,7 +101,8 @@ mod tests {
     #[actix_rt::test]
     async fn another_platform_needs_a_program_of_its_own() {
         let dir = tempfile::tempdir().unwrap();
-        let (own, other) = (dir.path().join("own"), dir.path().join("runner-vax-linux"));
+        let own = dir.path().join("own");
+        let other = dir.path().join("runner-vax-linux");
         std::fs::write(&own, "a").unwrap();
         std::fs::write(&other, "bc").unwrap();
         assert_eq!(platform("Linux ../vax"), "vax-linux");

@@ -71,7 +71,8 @@ pub(super) async fn start(program: &Path, argv: Vec<OsString>) -> io::Result<(Co
     command.args(words.iter().skip(1)).env_remove(marker::VARIABLE);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let state = Arc::<Mutex<CommandState>>::default();
-    let ((started, outcome), (ending, ended)) = (oneshot::channel(), watch::channel(()));
+    let (started, outcome) = oneshot::channel();
+    let (ending, ended) = watch::channel(());
     let shared = Arc::clone(&state);
     // A thread of its own: the children of the main thread are taken for orphans of tests.
     std::thread::Builder::new().name("launch".into()).spawn(move || match command.spawn() {

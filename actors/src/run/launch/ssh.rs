@@ -86,10 +86,11 @@ impl SshSession {
         let mut session =
             Self { stream, watch, limit: limit.min(LOGIN_TIMEOUT), platform: String::new(), lacks: None };
         let uname = session.logged_in().await.map_err(|words| explained(words, host))?;
-        (session.limit, session.platform) = (limit, platform(&uname));
+        session.limit = limit;
+        session.platform = platform(&uname);
         let binary = binaries.of(&session.platform).await?;
-        let (jobs, store) =
-            (host.jobs.map_or(0, u16::from), options.ssh.store.as_deref().unwrap_or_default());
+        let jobs = host.jobs.map_or(0, u16::from);
+        let store = options.ssh.store.as_deref().unwrap_or_default();
         session.send(format!("{} {} {jobs} {store}\n", binary.name, binary.size).as_bytes()).await?;
         let (answer, _) = session.line(&[SEND, WORKER]).await.map_err(|words| explained(words, host))?;
         session.lacks = (answer == SEND).then_some(binary);
@@ -105,8 +106,8 @@ impl SshSession {
         let Some(binary) = self.lacks.take() else { return Ok(self.stream) };
         tell(format!("gets this version of runner ({})", bytes(binary.size)));
         let unreadable = |error: io::Error| format!("cannot read {}: {error}", binary.path.display());
-        let (mut file, mut buffer) =
-            (flotilla_roots::open(&binary.path).map_err(unreadable)?, vec![0; 64 << 10]);
+        let mut file = flotilla_roots::open(&binary.path).map_err(unreadable)?;
+        let mut buffer = vec![0; 64 << 10];
         let mut hasher = Hasher::new();
         let mut left = binary.size;
         while left > 0 {

@@ -190,7 +190,8 @@ impl Peers {
             daemon.watch(context.address().recipient());
         }
         // Pilots wait in their queue while the inputs are read.
-        let (launchers, aggregator) = (Rc::clone(&self.launchers), self.aggregator.clone());
+        let launchers = Rc::clone(&self.launchers);
+        let aggregator = self.aggregator.clone();
         actix_rt::spawn(async move {
             launchers.run_pilots(&|text| aggregator.do_send(AggregatorMsg::notice(text))).await;
         });
@@ -220,9 +221,11 @@ impl Peers {
 
     /// Finds the inputs, on a thread that the run's end does not wait for.
     fn scan(&self, context: &mut Context<Self>) {
-        let (mut selection, cache, own) =
-            (self.options.inputs.clone(), self.options.cache.clone(), context.address());
-        let (watch, again) = (Arc::clone(&self.watch), self.job.is_some());
+        let mut selection = self.options.inputs.clone();
+        let cache = self.options.cache.clone();
+        let own = context.address();
+        let watch = Arc::clone(&self.watch);
+        let again = self.job.is_some();
         let life = move || {
             if again {
                 selection.chosen.retain(|place| selection.root.join(place).symlink_metadata().is_ok());
@@ -486,7 +489,8 @@ impl Handler<ProxyEvent> for Peers {
                 self.rate(executor, key);
                 // A worker's time says nothing about daemons: it may have waited in a queue.
                 if let Some(since) = self.joining_since.take().filter(|_| key.is_some()) {
-                    let (history, took) = (self.join_time(), reactor_now() - since);
+                    let history = self.join_time();
+                    let took = reactor_now() - since;
                     actix_rt::task::spawn_blocking(move || history.record(took));
                 }
             }
@@ -550,8 +554,9 @@ impl Handler<StopPeers> for Peers {
         let keys: BTreeMap<ExecutorId, Option<Fingerprint>> =
             self.executors.iter().map(|(&executor, &number)| (executor, self.core.key(number))).collect();
         let proxies: Vec<_> = std::mem::take(&mut self.proxies).into_values().collect();
-        let (open, daemon, scheduler) =
-            (self.dialler.settings.open.clone(), self.options.daemon.take(), self.scheduler.clone());
+        let open = self.dialler.settings.open.clone();
+        let daemon = self.options.daemon.take();
+        let scheduler = self.scheduler.clone();
         let launchers = Rc::clone(&self.launchers);
         Box::pin(async move {
             if let (Some(daemon), Ok(rates)) = (daemon, scheduler.send(Rates).await) {

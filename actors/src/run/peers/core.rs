@@ -283,7 +283,8 @@ impl Core {
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
-                    (peer.fruitless_joins, peer.dead_jobs) = (0, 0);
+                    peer.fruitless_joins = 0;
+                    peer.dead_jobs = 0;
                 }
             }
             Input::Unneeded(peer) => {
@@ -293,7 +294,9 @@ impl Core {
             }
             Input::JobDied(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer).filter(|peer| peer.dead_jobs < MOST_DEAD_JOBS) {
-                    (peer.fruitless_joins, peer.dials, peer.dead_jobs) = (0, 0, peer.dead_jobs + 1);
+                    peer.fruitless_joins = 0;
+                    peer.dials = 0;
+                    peer.dead_jobs = peer.dead_jobs + 1;
                 }
             }
             Input::Outdated(peer) => {
@@ -403,7 +406,8 @@ impl Core {
         let Some(peer) = self.peers.get_mut(number) else { return };
         let first = peer.dials == 0 && !peer.known;
         peer.dials += 1;
-        (peer.state, peer.moved) = (PeerState::Dialled, false);
+        peer.state = PeerState::Dialled;
+        peer.moved = false;
         effects.push(Effect::Dial { peer: number, target: peer.target.clone() });
         if first {
             effects.push(Effect::Part { peer: peer.target.name.clone(), part: PeerPart::Asked });
@@ -414,12 +418,15 @@ impl Core {
         let dialled = |peer: &&mut RunPeer| peer.state == PeerState::Dialled;
         let Some(peer) = self.peers.get_mut(number).filter(dialled) else { return };
         let again = if peer.known { " again" } else { "" };
-        (peer.state, peer.known, peer.given_up_for) = (PeerState::Here(now), true, None);
+        peer.state = PeerState::Here(now);
+        peer.known = true;
+        peer.given_up_for = None;
         peer.fruitless_joins += 1;
         peer.rescans = 0;
         // Dials that failed while it was away do not make the next pause longer.
         peer.dials = peer.dials.min(peer.fruitless_joins);
-        (self.here, self.deserted) = (self.here + 1, None);
+        self.here = self.here + 1;
+        self.deserted = None;
         let name = peer.target.name.clone();
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
@@ -456,7 +463,8 @@ impl Core {
         let time_left =
             self.deserted.filter(|_| has_nobody).map(|then| self.wait.saturating_sub(since(then)));
         let Some(peer) = self.peers.get_mut(number) else { return };
-        let (name, key) = (peer.target.name.clone(), peer.target.key);
+        let name = peer.target.name.clone();
+        let key = peer.target.key;
         let reason = match &peer.target.reach {
             Reach::Worker(start) => start.with_way_out(reason),
             _ => reason,
@@ -464,7 +472,8 @@ impl Core {
         // The proxy may have ended before it learnt of that.
         let trusted = !key.is_some_and(|key| self.distrusted.contains(&key));
         if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MOST_RESCANS {
-            (peer.state, peer.rescans) = (PeerState::Pausing, peer.rescans + 1);
+            peer.state = PeerState::Pausing;
+            peer.rescans = peer.rescans + 1;
             effects.push(Effect::Notice(format!("{name} gets the inputs as they are now: {reason}")));
             return effects.push(Effect::Rescan(number));
         }

@@ -441,7 +441,8 @@ impl Model {
             }
             Step::Usable { peer, address } => {
                 // The model knows a peer by its number: a new one gets the next.
-                let (next, known) = (self.peers.len(), self.core.key(peer) == Some(key(peer)));
+                let next = self.peers.len();
+                let known = self.core.key(peer) == Some(key(peer));
                 if peer != next && !known {
                     return;
                 }
@@ -464,10 +465,12 @@ impl Model {
                     // Gone for good, unless a pause follows.
                     self.peers.insert(peer, Is::Gone);
                 }
-                let (key, joined) = (answered.then(|| key(peer)), was == Some(Is::Here));
+                let key = answered.then(|| key(peer));
+                let joined = was == Some(Is::Here);
                 self.last_left = joined.then_some(self.now).or(self.last_left);
                 let reason = reason.then(|| "reset".to_owned());
-                let (comes_back, is_dismissed) = (again && reason.is_some(), reason.is_none());
+                let comes_back = again && reason.is_some();
+                let is_dismissed = reason.is_none();
                 self.handle(Input::Over { peer, key, reason, joined, again });
                 assert!(comes_back || !has_proxy || self.peers[&peer] == Is::Gone, "it was to stay away");
                 if has_proxy && is_dismissed && !self.over {
@@ -504,7 +507,8 @@ proptest! {
         count in 0..4_usize, alone in any::<bool>(), known in any::<bool>(), steps in steps(),
     ) {
         let core = Core::new(alone, WAIT);
-        let (peers, failed) = (BTreeMap::new(), BTreeMap::new());
+        let peers = BTreeMap::new();
+        let failed = BTreeMap::new();
         let now = Instant::now();
         let mut model =
             Model { core, now, alone, peers, failed, last_left: None, none_left: false, over: false, news: false };

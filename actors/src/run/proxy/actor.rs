@@ -299,7 +299,9 @@ impl CoreActor for PeerProxy {
                     orders: context.address().recipient(),
                 });
                 self.perform(Effect::News(ExecutorEventKind::Slots(self.slots)), context);
-                let (executor, sent, after) = (self.executor, self.transfer.packed(), self.begun.elapsed());
+                let executor = self.executor;
+                let sent = self.transfer.packed();
+                let after = self.begun.elapsed();
                 self.job.owner.do_send(ProxyEvent::Joined { executor, key: self.key(), sent, after });
             }
             Effect::Waits { ahead } => {
@@ -338,7 +340,8 @@ impl CoreActor for PeerProxy {
                 // A peer whose tests are over still has the blobs.
                 let grants = self.job.exchange.borrow_mut().left(self.executor);
                 self.grant(grants);
-                let (executor, key) = (self.executor, self.key());
+                let executor = self.executor;
+                let key = self.key();
                 self.job.owner.do_send(ProxyEvent::Over { executor, key, reason, joined, again });
             }
         }

@@ -70,7 +70,8 @@ impl Handler<Make> for CaseMaker {
     type Result = ();
 
     fn handle(&mut self, Make { leases, sent, to }: Make, _: &mut Self::Context) {
-        let (mut made, mut changed) = (Vec::new(), Vec::new());
+        let mut made = Vec::new();
+        let mut changed = Vec::new();
         let mut bytes = 0;
         for lease in leases {
             let case = self.make(lease);

@@ -361,7 +361,8 @@ impl Core {
             RemoteNews::Started { lease, .. } => match self.leases.get(&LeaseId(lease)) {
                 // The name comes from the own case: a peer must not put text on the screen.
                 Some(Out::There { case, .. }) => {
-                    let (name, timeout) = (case.name.clone(), case.timeout);
+                    let name = case.name.clone();
+                    let timeout = case.timeout;
                     let lease = LeaseId(lease);
                     effects.push(Effect::News(ExecutorEventKind::Started { lease, name, timeout }));
                 }

@@ -73,7 +73,8 @@ impl Bench {
     /// Gives the peer a test with a time limit of 20 s.
     fn give(&mut self, id: u64) {
         let mut case = made(id).1.unwrap();
-        (case.timeout, case.term_grace) = (Duration::from_secs(20), None);
+        case.timeout = Duration::from_secs(20);
+        case.term_grace = None;
         self.take(Input::Assign(vec![lease(id)]));
         self.take(Input::Made(vec![(LeaseId(id), Ok(case))]));
     }

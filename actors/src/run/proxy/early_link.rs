@@ -118,8 +118,8 @@ impl EarlyLink {
         match &news.what {
             _ if progress.news.len() >= MOST_KEPT => return self.close(context),
             LinkEvent::Up(up) => {
-                (progress.packing, self.may_offer) =
-                    (Packing::of_version(up.version), up.version >= EARLY_PACKS_VERSION);
+                progress.packing = Packing::of_version(up.version);
+                self.may_offer = up.version >= EARLY_PACKS_VERSION;
             }
             LinkEvent::Message(WorkMessage::Queue { ahead: 0 }) => {
                 // What it said about the wait is out of date.
@@ -171,7 +171,8 @@ async fn pack_batches(
     packing: Packing,
     to: Recipient<PackedEarly>,
 ) -> Option<()> {
-    let (window, mut packer) = (Arc::new(Semaphore::new(WINDOW)), packing.packer().ok()?);
+    let window = Arc::new(Semaphore::new(WINDOW));
+    let mut packer = packing.packer().ok()?;
     loop {
         let batch = batches.recv().await?;
         packer.set_effort(packing.effort());

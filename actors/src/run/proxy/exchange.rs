@@ -97,7 +97,8 @@ impl Exchange {
     /// Handles a peer's request for large blobs. A blob that the peer requests a second time is sent from this machine.
     pub fn asks(&mut self, peer: ExecutorId, holder: Holder, digests: &[Digest]) -> Grants {
         let asker = self.peers.entry(peer).or_insert_with(|| ExchangePeer::new(holder));
-        let (mut again, mut failed) = (Vec::new(), Vec::new());
+        let mut again = Vec::new();
+        let mut failed = Vec::new();
         for digest in digests {
             match asker.blobs.get_mut(digest) {
                 Some(state) => {
@@ -120,7 +121,8 @@ impl Exchange {
     /// Records that a peer has all inputs, whether it had to request any or not.
     pub fn ready(&mut self, peer: ExecutorId, holder: Holder) -> Grants {
         let peer = self.peers.entry(peer).or_insert_with(|| ExchangePeer::new(holder));
-        (peer.serves, peer.silent) = (true, false);
+        peer.serves = true;
+        peer.silent = false;
         peer.blobs.clear();
         self.grant_waiting()
     }
@@ -281,7 +283,8 @@ mod tests {
 
     #[test]
     fn all_blobs_of_a_peer_come_from_one_holder() {
-        let (mut exchange, blobs) = (Exchange::default(), [1, 2, 3].map(digest));
+        let mut exchange = Exchange::default();
+        let blobs = [1, 2, 3].map(digest);
         (1..=3).for_each(|number| drop(exchange.ready(ExecutorId(number), holder(number))));
         let grants = exchange.asks(ExecutorId(4), holder(4), &blobs);
         assert_eq!(grants, [(ExecutorId(4), Grant::Elsewhere(blobs.to_vec(), holder(1)))]);

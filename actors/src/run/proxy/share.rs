@@ -35,7 +35,8 @@ impl KnownShare {
         if self.quiet > 0 || self.told == self.current {
             return None;
         }
-        (self.told, self.quiet) = (self.current, QUIET_TICKS);
+        self.told = self.current;
+        self.quiet = QUIET_TICKS;
         let Some(Share { clients, slots, local_run }) = self.current else {
             return Some("is no longer shared".into());
         };

@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn a_quick_transfer_is_not_reported_and_a_slow_one_to_its_end() {
-        let (mut transfer, start) = (Transfer::default(), Instant::now());
+        let mut transfer = Transfer::default();
+        let start = Instant::now();
         let pack = || Input::PackSent { packed: 4, unpacked: 30 };
         handle(&mut transfer, start, Input::Asked);
         let send = handle(&mut transfer, start, Input::Queue { digests: vec![blob(1)], bytes: 50 });
@@ -181,7 +182,8 @@ mod tests {
     /// Regression: behind a slow link, all peers lost patience while small files were sent, and got the engine from here.
     #[test]
     fn large_blobs_wait_for_the_batches_before_them() {
-        let (mut transfer, now) = (Transfer::default(), Instant::now());
+        let mut transfer = Transfer::default();
+        let now = Instant::now();
         let mut handle = |input| handle(&mut transfer, now, input);
         assert_eq!(handle(Input::Large(vec![blob(9)])), [Effect::Exchange(vec![blob(9)])]);
         handle(Input::Queue { digests: vec![blob(1)], bytes: 1 });
@@ -198,9 +200,15 @@ mod tests {
     proptest! {
         #[test]
         fn batches_are_sent_one_by_one_in_order_and_reports_grow_to_the_total(steps in prop::collection::vec(input(), 0..100)) {
-            let (mut transfer, mut now) = (Transfer::default(), Instant::now());
-            let (mut queued, mut sent, mut busy, mut stopped) = (0_u8, 0_u8, false, false);
-            let (mut last_report, mut last_sent, mut open) = (None::<Instant>, 0, false);
+            let mut transfer = Transfer::default();
+            let mut now = Instant::now();
+            let mut queued = 0_u8;
+            let mut sent = 0_u8;
+            let mut busy = false;
+            let mut stopped = false;
+            let mut last_report = None::<Instant>;
+            let mut last_sent = 0;
+            let mut open = false;
             for (millis, step) in steps {
                 now += Duration::from_millis(millis);
                 let (input, ends) = match step {
@@ -223,19 +231,23 @@ mod tests {
                     match effect {
                         Effect::Send(digests) => {
                             prop_assert!(!busy && !stopped);
-                            (sent, busy) = (sent + 1, true);
+                            sent = sent + 1;
+                            busy = true;
                             prop_assert_eq!(digests, vec![blob(sent)]);
                         }
                         Effect::Exchange(_) => prop_assert!(false, "nothing large was requested"),
                         Effect::Report { sent, total } if ends => {
                             prop_assert!(open && sent == total);
-                            (open, last_sent) = (false, sent);
+                            open = false;
+                            last_sent = sent;
                         }
                         Effect::Report { sent, total } => {
                             prop_assert!(sent < total && total == u64::from(queued) * 100 && !stopped);
                             prop_assert!(sent >= last_sent || !open);
                             prop_assert!(last_report.is_none_or(|at| now - at >= REPORT_EVERY));
-                            (open, last_report, last_sent) = (true, Some(now), sent);
+                            open = true;
+                            last_report = Some(now);
+                            last_sent = sent;
                         }
                     }
                 }

@@ -133,7 +133,9 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
         };
         let jobs = NonZeroUsize::new(2).unwrap();
         let pool = LocalPool::new(HERE, jobs, setup, cases, scheduler.clone().recipient()).unwrap();
-        let (place, credit, orders) = (Place::Local, LocalPool::credit(jobs), pool.start().recipient());
+        let place = Place::Local;
+        let credit = LocalPool::credit(jobs);
+        let orders = pool.start().recipient();
         scheduler.do_send(Join { executor: HERE, place, credit, max_heavy: 1, orders });
         loop {
             match incoming.recv().await {

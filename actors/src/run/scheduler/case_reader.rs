@@ -36,7 +36,8 @@ impl CaseReader {
 
     fn start(&self) -> Option<Sender<CaseId>> {
         let (asked, tests) = mpsc::channel();
-        let (cases, scheduler) = (Arc::clone(&self.cases), self.scheduler.clone());
+        let cases = Arc::clone(&self.cases);
+        let scheduler = self.scheduler.clone();
         let thread_body = move || {
             for test in tests {
                 scheduler.do_send(CaseRead { test, case: read(&*cases, test) });

@@ -289,7 +289,8 @@ impl Core {
                     && leased.started.is_none()
                 {
                     leased.started = Some(now);
-                    let (index, live) = (leased.index, leased.live);
+                    let index = leased.index;
+                    let live = leased.live;
                     if let Some(executor) = self.executors.get_mut(executor) {
                         leased.company = executor.starts();
                     }
@@ -395,7 +396,8 @@ impl Core {
         }
         let constraint = self.table.constraint(leased.index);
         if let Some(executor) = self.executors.get_mut(leased.executor) {
-            let (started, withdrawn) = (leased.started.is_some(), !leased.live);
+            let started = leased.started.is_some();
+            let withdrawn = !leased.live;
             executor.answers(now, Answered { constraint, started, withdrawn, work });
             if matches!(ending, LeaseResult::Judged(_)) {
                 executor.unable = 0;

@@ -66,7 +66,8 @@ struct Machine {
 
 impl Machine {
     fn new(place: Place, jobs: usize, factor: f64) -> Self {
-        let (queue, running) = (VecDeque::new(), BTreeMap::new());
+        let queue = VecDeque::new();
+        let running = BTreeMap::new();
         Self { place, jobs, factor, stopped: false, queue, running, report: Vec::new(), kept: Vec::new() }
     }
 
@@ -142,7 +143,8 @@ impl World {
         self.handle(Input::AllFound);
         for (id, machine) in self.machines.clone() {
             let credit = machine.credit();
-            let (executor, place) = (ExecutorId(id), machine.place);
+            let executor = ExecutorId(id);
+            let place = machine.place;
             self.handle(Input::Joined { executor, place, credit, max_heavy: 1 });
         }
         self.at(TICK, Event::Tick);

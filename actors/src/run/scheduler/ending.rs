@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn a_second_request_counts_only_if_it_is_more_urgent() {
-        let (mut ending, now) = (Ending::default(), Instant::now());
+        let mut ending = Ending::default();
+        let now = Instant::now();
         assert!(ending.would_change(false) && !ending.is_patience_over(now + PATIENCE));
         ending.begin(now, false);
         assert!(!ending.would_change(false) && ending.would_change(true));

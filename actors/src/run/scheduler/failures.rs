@@ -35,7 +35,8 @@ impl Failures {
     /// Returns how many tests this machine may have at a time, so that it starts none after the last failure; `None`: any
     /// number.
     pub(super) fn local_leases(&self) -> Option<usize> {
-        let (failures, jobs) = (self.limit.failures?.get(), self.limit.local_jobs?.get());
+        let failures = self.limit.failures?.get();
+        let jobs = self.limit.local_jobs?.get();
         let left = usize::try_from(failures.saturating_sub(self.count)).unwrap_or(usize::MAX);
         Some(left.max(jobs))
     }
@@ -53,7 +54,8 @@ mod tests {
     use super::*;
 
     fn after(limit: u64, flaky_counts: bool, verdicts: &[(bool, bool)]) -> Failures {
-        let (failures, local_jobs) = (NonZeroU64::new(limit), NonZeroUsize::new(2));
+        let failures = NonZeroU64::new(limit);
+        let local_jobs = NonZeroUsize::new(2);
         let mut failures = Failures::new(FailureLimit { failures, flaky_counts, local_jobs });
         for &(as_expected, flaky) in verdicts {
             failures.verdict(as_expected, flaky);

@@ -75,7 +75,8 @@ impl Leases {
     ) -> (LeaseId, u32) {
         self.last += 1;
         self.live += 1;
-        let (lease, attempt) = (LeaseId(self.last), self.attempts.get(&index).map_or(1, |made| made + 1));
+        let lease = LeaseId(self.last);
+        let attempt = self.attempts.get(&index).map_or(1, |made| made + 1);
         let leased = Leased {
             index,
             executor,
@@ -160,7 +161,8 @@ impl Leases {
         if !std::mem::replace(&mut leased.live, false) {
             return None;
         }
-        let (index, executor) = (leased.index, leased.executor);
+        let index = leased.index;
+        let executor = leased.executor;
         let alone = self.drop_live(lease, index);
         Some(Dropped { executor, alone })
     }
@@ -245,7 +247,8 @@ mod tests {
 
     #[test]
     fn a_test_is_alone_once_the_last_of_its_copies_is_gone() {
-        let (mut leases, now) = (Leases::default(), Instant::now());
+        let mut leases = Leases::default();
+        let now = Instant::now();
         let (first, _) = leases.add(now, ALICE, 7, None);
         let (second, _) = leases.add(now, BOB, 7, None);
         leases.add_copy(7, Some(first), second);
@@ -261,7 +264,8 @@ mod tests {
 
     #[test]
     fn a_group_is_free_once_the_lease_is_answered_and_not_when_it_is_withdrawn() {
-        let (mut leases, now) = (Leases::default(), Instant::now());
+        let mut leases = Leases::default();
+        let now = Instant::now();
         let group = TestGroup::named("db");
         let (lease, _) = leases.add(now, ALICE, 7, Some(group));
         let patience = LONGEST_TICK;
@@ -275,7 +279,8 @@ mod tests {
 
     #[test]
     fn only_the_executor_that_has_a_lease_can_answer_it() {
-        let (mut leases, now) = (Leases::default(), Instant::now());
+        let mut leases = Leases::default();
+        let now = Instant::now();
         let (lease, _) = leases.add(now, ALICE, 0, None);
         assert!(leases.answered(BOB, lease).is_none());
         assert_eq!(leases.lost(ALICE).len(), 1);
@@ -284,7 +289,8 @@ mod tests {
 
     #[test]
     fn attempts_are_counted_by_the_highest() {
-        let (mut leases, now) = (Leases::default(), Instant::now());
+        let mut leases = Leases::default();
+        let now = Instant::now();
         assert_eq!(leases.add(now, ALICE, 3, None).1, 1);
         leases.count_attempt(3, 2);
         leases.count_attempt(3, 1);

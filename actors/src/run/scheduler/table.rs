@@ -77,7 +77,8 @@ impl Table {
         let constraint = self.constraint(index);
         if constraint.serial {
             // Longest first: many of them may run side by side.
-            let (flags, queue) = (&self.flags, self.constrained.entry(constraint).or_default());
+            let flags = &self.flags;
+            let queue = self.constrained.entry(constraint).or_default();
             let is_before = |other: &Index| {
                 flags.get(*other as usize).is_some_and(|it| it >> LENGTH_SHIFT >= length.bits())
             };
@@ -165,7 +166,8 @@ impl Table {
 
     /// Returns what keeps the test from running beside others.
     pub(super) fn constraint(&self, index: Index) -> Constraint {
-        let (heavy, serial) = (self.is_heavy(index), self.serial.contains(&index));
+        let heavy = self.is_heavy(index);
+        let serial = self.serial.contains(&index);
         Constraint { heavy, serial, group: self.groups.get(&index).copied() }
     }
 

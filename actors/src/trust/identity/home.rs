@@ -156,7 +156,9 @@ impl Home {
     /// # Errors
     /// [`HomeError`] when the key is not this user's own, or a file cannot be read or written.
     pub fn rotate(&self, _: &Lock) -> Result<Handover, HomeError> {
-        let (old, new, key_file) = (self.identity()?, Identity::generate()?, self.key_file());
+        let old = self.identity()?;
+        let new = Identity::generate()?;
+        let key_file = self.key_file();
         // The owner could not read a key that root has written.
         let owner = fs::metadata(&key_file).map_err(HomeError::io("read", &key_file))?.uid();
         if owner != rustix::process::geteuid().as_raw() {

@@ -203,8 +203,10 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
         }
     }
     // A certificate is not a public key either, even if it contains one of the right kind.
-    let (key, cert) = (dir.path().join("key"), dir.path().join("cert"));
-    let (key, cert) = (key.to_str().unwrap(), cert.to_str().unwrap());
+    let key = dir.path().join("key");
+    let cert = dir.path().join("cert");
+    let key = key.to_str().unwrap();
+    let cert = cert.to_str().unwrap();
     let request = "req -x509 -newkey ed25519 -nodes -subj /CN=peer -keyout";
     let args: Vec<_> = request.split(' ').chain([key, "-out", cert]).collect();
     output("openssl", &args).unwrap();

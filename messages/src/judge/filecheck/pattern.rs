@@ -173,7 +173,8 @@ fn hex(text: &str) -> Option<Value> {
         let mut carry = u64::from(*digit);
         for part in &mut parts {
             let value = *part * 16 + carry;
-            (*part, carry) = (value % BILLION, value / BILLION);
+            *part = value % BILLION;
+            carry = value / BILLION;
         }
         if carry > 0 {
             parts.push(carry);

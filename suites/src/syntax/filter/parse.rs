@@ -181,7 +181,8 @@ impl<'a> FilterParser<'a> {
         }
         let not_closed = || Problem::new(open, "this bracket is not closed");
         self.next_char();
-        let (start, rest) = (self.at, self.rest());
+        let start = self.at;
+        let rest = self.rest();
         let argument = if let Some(read) = unquote(rest) {
             let (name, after) = read.map_err(|(at, message)| Problem::new(start + at, message))?;
             self.at = self.text.len() - after.len();

@@ -209,14 +209,16 @@ impl Module {
             Kind::Dict(pairs) => {
                 let mut found: Vec<(ModuleValue, ModuleValue)> = Vec::with_capacity(pairs.len());
                 for (key, value) in pairs {
-                    let (key, value) = (self.value(key, budget)?, self.value(value, budget)?);
+                    let key = self.value(key, budget)?;
+                    let value = self.value(value, budget)?;
                     enter(&mut found, key, value);
                 }
                 ModuleValue::Dict(found)
             }
             Kind::Sum(terms) => sum(expr.at, self.all(terms, budget)?)?,
             Kind::Index(of, index) => {
-                let (of, index) = (self.value(of, budget)?, self.value(index, budget)?);
+                let of = self.value(of, budget)?;
+                let index = self.value(index, budget)?;
                 let found = match (of, &index) {
                     (ModuleValue::Dict(pairs), key) => {
                         pairs.into_iter().find(|(k, _)| k == key).map(|(_, value)| value)

@@ -220,7 +220,8 @@ impl Run {
             Kind::Dict(pairs) => {
                 let mut found: Vec<(ObjectValue, ObjectValue)> = Vec::with_capacity(pairs.len());
                 for (key, value) in pairs {
-                    let (key, value) = (self.value(key, scope)?, self.value(value, scope)?);
+                    let key = self.value(key, scope)?;
+                    let value = self.value(value, scope)?;
                     match found.iter_mut().find(|(have, _)| have.equals(&key)) {
                         Some((_, old)) => *old = value,
                         None => found.push((key, value)),
@@ -251,7 +252,8 @@ impl Run {
                 total
             }
             Kind::Index(of, index) => {
-                let (of, key) = (self.value(of, scope)?, self.value(index, scope)?);
+                let of = self.value(of, scope)?;
+                let key = self.value(index, scope)?;
                 let found = match (&of, &key) {
                     (ObjectValue::Dict(pairs), key) => {
                         pairs.iter().find(|(have, _)| have.equals(key)).map(|(_, value)| value.clone())

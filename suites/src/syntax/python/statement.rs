@@ -212,7 +212,9 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 
 /// Splits tokens at the commas that are outside of all brackets.
 fn split_at_commas<'t, 'a>(tokens: &'t [Spanned<'a>]) -> Vec<&'t [Spanned<'a>]> {
-    let (mut pieces, mut depth, mut start) = (Vec::new(), 0_usize, 0);
+    let mut pieces = Vec::new();
+    let mut depth = 0_usize;
+    let mut start = 0;
     for (i, token) in tokens.iter().enumerate() {
         match token.token {
             Token::Op("(" | "[" | "{") => depth += 1,

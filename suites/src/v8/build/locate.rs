@@ -194,7 +194,8 @@ mod tests {
         is(found(&builds, |options| options.outdir = "out.gn/mine".into()), "out.gn/mine");
         assert_eq!(found(&builds, |options| options.outdir = "elsewhere".into()), Ok(None));
         let both = |options: &mut Options| {
-            (options.arch, options.mode) = (Some("x64".into()), Some("release".into()));
+            options.arch = Some("x64".into());
+            options.mode = Some("release".into());
         };
         is(found(&builds, both), "out/x64.release");
     }

@@ -44,7 +44,8 @@ pub fn directives_of_file(
     known: Directives,
     quoted: bool,
 ) -> io::Result<Result<FoundDirectives, String>> {
-    let (mut found, mut result) = (FoundDirectives::default(), Ok(()));
+    let mut found = FoundDirectives::default();
+    let mut result = Ok(());
     root.read_in_pieces(path, independent_start, |piece| {
         if result.is_ok() {
             result = add(&mut found, piece, known, quoted);
@@ -84,7 +85,8 @@ pub fn directives(source: &[u8], known: Directives, quoted: bool) -> Result<Foun
 /// Adds the directives of a source, or of its next piece.
 fn add(found: &mut FoundDirectives, source: &[u8], known: Directives, quoted: bool) -> Result<(), String> {
     // A directive takes the rest of its line, so another one of the same kind cannot begin within it.
-    let (mut flags_end, mut files_end) = (0, 0);
+    let mut flags_end = 0;
+    let mut files_end = 0;
     let mut from = 0;
     while let Some(at) = memchr::memmem::find(&source[from..], b"//").map(|offset| from + offset) {
         // `///` contains two places where a comment can begin.

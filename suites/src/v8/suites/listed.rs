@@ -291,7 +291,8 @@ fn fuzzer(
                     name.rsplit_once('/').map(|(dirs, _)| dirs.replace('/', "_")).unwrap_or_default()
                 }
             };
-            let (args, source) = (vec![dir.arg(&name)], Source::File(dir.path().join(&name)));
+            let args = vec![dir.arg(&name)];
+            let source = Source::File(dir.path().join(&name));
             tests.push(ListedTest {
                 shell: Some(format!("v8_simple_{dirs}_fuzzer")),
                 ..plain(name, args, source)

@@ -27,7 +27,8 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
     }
     let path = suite.path(test.name, key);
     let unreadable = |error| format!("cannot read {}: {error}", path.display());
-    let (rules, source) = (suite.rules, || suite.run.root().read(&path).map_err(unreadable));
+    let rules = suite.rules;
+    let source = || suite.run.root().read(&path).map_err(unreadable);
     let quoted = suite.run.dialect.quoted_flags || rules.directives.quoted;
     let prepared = if suite.has_frontmatter() && suite.run.dialect.layout == Layout::PerMode {
         classic(suite, suite.file(test.name, key), &source()?)

@@ -223,7 +223,8 @@ async fn no_flipped_bit_of_hello_or_a_packet_does_harm() {
 #[actix_rt::test]
 async fn the_first_bytes_of_a_handshake_do_not_hold_a_place_for_long() {
     let (a, b) = Peer::pair();
-    let (mut a, mut b) = (a, b.hurried());
+    let mut a = a;
+    let mut b = b.hurried();
     let listening = b.listen().await;
     let mut stream = connect(&listening).await;
     // A handshake record with a stated length of 500 bytes, of which a few arrive one by one.
@@ -245,7 +246,8 @@ async fn the_first_bytes_of_a_handshake_do_not_hold_a_place_for_long() {
 #[actix_rt::test]
 async fn a_hello_that_drips_in_is_late() {
     let (a, b) = Peer::pair();
-    let (mut a, mut b) = (a, b.hurried());
+    let mut a = a;
+    let mut b = b.hurried();
     let listening = b.listen().await;
     let stream = raw(&a, &listening).await;
     let (mut reader, mut writer) = tokio::io::split(stream);
@@ -267,7 +269,8 @@ async fn a_hello_that_drips_in_is_late() {
 #[actix_rt::test]
 async fn half_open_connections_are_few_and_give_way() {
     let (a, b) = Peer::pair();
-    let (mut a, mut b) = (a, b.hurried());
+    let mut a = a;
+    let mut b = b.hurried();
     b.quotas = Quotas { half_open: 8, ..Quotas::default() };
     let listening = b.listen().await;
     let mut crowd = Vec::new();
@@ -294,7 +297,8 @@ async fn a_slow_peer_that_was_linked_before_keeps_its_place_against_many_network
     let (mut a, mut b) = Peer::pair();
     b.quotas.half_open = 4;
     b.settings.timing.handshake = Duration::from_secs(600);
-    let (other_port, listening) = (b.listen().await, b.listen().await);
+    let other_port = b.listen().await;
+    let listening = b.listen().await;
     still_serves(&mut a, &mut b, &other_port).await;
     let slow = connect(&listening).await;
     let mut crowd = Vec::new();

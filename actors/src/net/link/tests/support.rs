@@ -72,7 +72,8 @@ impl Peer {
 
     /// Creates two peers that trust each other.
     pub fn pair() -> (Self, Self) {
-        let (a, b) = (Self::new(1), Self::new(2));
+        let a = Self::new(1);
+        let b = Self::new(2);
         a.trusted.insert(b.fingerprint);
         b.trusted.insert(a.fingerprint);
         (a, b)

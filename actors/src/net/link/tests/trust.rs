@@ -10,7 +10,8 @@ async fn two_that_trust_each_other_have_a_link_and_know_whose_it_is() {
     let (mut a, mut b) = Peer::pair();
     let listening = b.listen().await;
     a.dial(&listening);
-    let (at_a, at_b) = (a.established().await, b.established().await);
+    let at_a = a.established().await;
+    let at_b = b.established().await;
     assert_eq!((at_a.peer, at_b.peer), (b.fingerprint, a.fingerprint));
     assert_eq!((at_a.key, at_b.key), (b.identity.verifying_key(), a.identity.verifying_key()));
     assert_eq!(at_a.hello, b.settings.hello);

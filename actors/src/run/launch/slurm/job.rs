@@ -87,7 +87,8 @@ impl SlurmJob {
         }
         let mut copies = Vec::new();
         for platform in binaries.platforms() {
-            let (binary, dir) = (binaries.of(&platform).await?, options.directory.join("bin"));
+            let binary = binaries.of(&platform).await?;
+            let dir = options.directory.join("bin");
             let shown = dir.display().to_string();
             let copy =
                 tokio::task::spawn_blocking(move || copy(&binary, &dir)).await.map_err(io::Error::from);

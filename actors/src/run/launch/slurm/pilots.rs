@@ -105,7 +105,8 @@ impl Pilots {
             file.addresses = vec![address.clone()];
         }
         let job = SlurmJob::submit(options, program, binaries, &file).await?;
-        let (id, dir) = (job.id.clone(), job.dir.clone());
+        let id = job.id.clone();
+        let dir = job.dir.clone();
         self.job.replace(Some(job));
         tell(format!("submitted Slurm job {id}; its pilots connect to {}", file.addresses.join(" or ")));
         tokio::join!(self.accept(&listener, options.pilots), self.watch_queue(program, &id, &dir, tell));
@@ -138,7 +139,9 @@ impl Pilots {
 
     /// Finds out which of the awaited pilots have ended.
     async fn watch_queue(&self, program: &Path, id: &str, dir: &Path, tell: &dyn Fn(String)) {
-        let (begun, mut told, mut pause) = (Instant::now(), false, PAUSES.0);
+        let begun = Instant::now();
+        let mut told = false;
+        let mut pause = PAUSES.0;
         let mut states = TaskStates::default();
         loop {
             tokio::select! {

@@ -15,7 +15,8 @@ impl Core {
         self.dial_reserve(peers, effects);
         self.look_whether_any_is_left(effects);
         if peers == 0 && self.has_reserve() && !std::mem::replace(&mut self.reserve_told, true) {
-            let (left, all) = (self.in_state(PeerState::Reserve).count(), self.peers.len());
+            let left = self.in_state(PeerState::Reserve).count();
+            let all = self.peers.len();
             let text =
                 format!("leaving out {left} of {all} peers for now: there is too little work for them");
             effects.push(Effect::Notice(text));

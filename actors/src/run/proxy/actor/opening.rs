@@ -58,7 +58,9 @@ impl PeerProxy {
         context.wait(taken.map(move |taken, this, context| {
             let Ok(Some(progress)) = taken else { return this.dial(address, context) };
             let EarlyProgress { link, begun, news, packing, blobs, bytes } = *progress;
-            (this.link, this.begun, this.sent_early) = (Some(link), begun, blobs);
+            this.link = Some(link);
+            this.begun = begun;
+            this.sent_early = blobs;
             this.transfer(transfer::Input::PackSent { packed: bytes, unpacked: 0 }, context);
             news.into_iter().for_each(|news| this.handle(news, context));
             this.packing = packing;
@@ -66,7 +68,8 @@ impl PeerProxy {
     }
 
     fn start_worker(&mut self, start: WorkerStart, context: &mut Context<Self>) {
-        let (job, executor) = (Rc::clone(&self.job), self.executor);
+        let job = Rc::clone(&self.job);
+        let executor = self.executor;
         let opened = async move {
             job.launchers.open(&start, &|text| job.owner.do_send(ProxyEvent::Notice { executor, text })).await
         };
@@ -76,8 +79,8 @@ impl PeerProxy {
                 Ok(stream) => {
                     // The time in a queue is not that of a transfer.
                     this.begun = tokio::time::Instant::now();
-                    let (settings, owner) =
-                        (Rc::clone(&this.job.dialler.settings), context.address().recipient());
+                    let settings = Rc::clone(&this.job.dialler.settings);
+                    let owner = context.address().recipient();
                     this.link = Some(Link::over(this.executor.0.into(), stream, settings, owner));
                 }
                 Err(LaunchError { reason, again }) => {
@@ -91,12 +94,15 @@ impl PeerProxy {
         let Some(gateway) = &self.job.gateway else {
             return context.notify(Troubled("there is no gateway".into()));
         };
-        let ((to_gateway, orders), (events, mut incoming)) = (unbounded_channel(), unbounded_channel());
-        let (tree, packet) = (Arc::clone(&self.job.tree), self.packet((Fingerprint([0; 32]), [0; 32])));
+        let (to_gateway, orders) = unbounded_channel();
+        let (events, mut incoming) = unbounded_channel();
+        let tree = Arc::clone(&self.job.tree);
+        let packet = self.packet((Fingerprint([0; 32]), [0; 32]));
         Arc::clone(gateway).serve(GatewayJob { tree, packet, orders, events });
         self.orders = Some(to_gateway);
         // The end of the run waits for it, as for a link.
-        let (proxy, open) = (context.address(), self.job.dialler.settings.open.enter());
+        let proxy = context.address();
+        let open = self.job.dialler.settings.open.enter();
         actix_rt::spawn(async move {
             while let Some(event) = incoming.recv().await {
                 proxy.do_send(FromGateway(event));

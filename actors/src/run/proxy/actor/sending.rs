@@ -28,14 +28,16 @@ impl PeerProxy {
     pub(super) fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let Some(link) = self.link.clone() else { return };
         let (packed, mut packs) = mpsc::channel(1);
-        let (tree, packing) = (Arc::clone(&self.job.tree), self.packing.clone());
+        let tree = Arc::clone(&self.job.tree);
+        let packing = self.packing.clone();
         // Ends, at the latest, when the receiver of the packs is dropped.
         tokio::task::spawn_blocking(move || {
             if let Err(error) = packing.pack(&tree, asked, |pack| packed.blocking_send(Ok(pack)).is_ok()) {
                 let _ = packed.blocking_send(Err(error));
             }
         });
-        let (proxy, packing) = (context.address(), self.packing.clone());
+        let proxy = context.address();
+        let packing = self.packing.clone();
         let sending = async move {
             while let Some(pack) = packs.recv().await {
                 let pack = pack.map_err(Some)?;
@@ -64,7 +66,8 @@ impl Handler<Packed> for PeerProxy {
 
     fn handle(&mut self, Packed(pack): Packed, context: &mut Self::Context) {
         if !self.core.is_over() {
-            let (packed, unpacked) = (pack.data.len() as u64, u64::from(pack.unpacked));
+            let packed = pack.data.len() as u64;
+            let unpacked = u64::from(pack.unpacked);
             self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
             self.send(WorkMessage::Pack(pack));
             self.input(Input::Took(unpacked), context);

@@ -102,7 +102,8 @@ impl Core {
         while let Some(executor) = self.executors.get(id)
             && executor.has_credit()
         {
-            let (within, is_local) = (executor.leased < limit, executor.is_local());
+            let within = executor.leased < limit;
+            let is_local = executor.is_local();
             if is_local && self.confirm_next(now, id) {
                 continue;
             }
@@ -132,7 +133,8 @@ impl Core {
 
     /// Takes out the next test for this executor.
     fn next_waiting(&mut self, id: ExecutorId) -> Option<Index> {
-        let (executors, leases) = (&self.executors, &self.leases);
+        let executors = &self.executors;
+        let leases = &self.leases;
         let executor = executors.get(id)?;
         let others_idle = || executors.iter().any(|(other, executor)| other != id && executor.is_idle());
         self.table.next(|constraint| {
@@ -150,7 +152,9 @@ impl Core {
 
     /// Leases the next test whose result waits for confirmation to this local executor. Returns whether there was one.
     fn confirm_next(&mut self, now: Instant, id: ExecutorId) -> bool {
-        let (table, executors, leases) = (&self.table, &self.executors, &self.leases);
+        let table = &self.table;
+        let executors = &self.executors;
+        let leases = &self.leases;
         let may = |&index: &Index| {
             executors.get(id).is_some_and(|executor| executor.may_have(table.constraint(index), leases))
         };

@@ -57,7 +57,8 @@ fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
 /// Regression: a peer with the changed files was taken for one with the scanned content, so its failures counted.
 #[test]
 fn a_failure_on_a_peer_with_changed_inputs_is_repeated_on_one_without() {
-    let (mut core, late) = (Core::default(), ExecutorId(1));
+    let mut core = Core::default();
+    let late = ExecutorId(1);
     handled(&mut core, Input::from_executor(late, ExecutorEventKind::HasChanges));
     peer(&mut core, late, 1);
     handled(&mut core, found(&[5]));

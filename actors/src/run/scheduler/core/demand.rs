@@ -24,8 +24,10 @@ impl Core {
             return Some(self.executors.len());
         }
         // Tests that take longer than expected show it before they end.
-        let (typical, at_least) = (self.typical.seconds(), self.median_running_time(now));
-        let (mut slots, mut heavy_slots) = (0.0, 0.0);
+        let typical = self.typical.seconds();
+        let at_least = self.median_running_time(now);
+        let mut slots = 0.0;
+        let mut heavy_slots = 0.0;
         let mut add = |constraint: Constraint, length: Length, tests: usize| {
             let each = (length.seconds(typical).max(at_least) / WORTHWHILE).min(1.0);
             // A peer runs as few serial tests at a time as heavy ones, or fewer.

@@ -13,7 +13,8 @@ fn with_tests(ids: std::ops::Range<u64>) -> Core {
 
 #[test]
 fn the_time_left_is_that_of_the_tests_that_have_not_started() {
-    let (now, mut core) = (Instant::now(), with_tests(0..50));
+    let now = Instant::now();
+    let mut core = with_tests(0..50);
     core.typical.add(0.1);
     peer(&mut core, PEER, 3 * 2);
     let tenths = |core: &Core| (core.time_left(now).unwrap().as_secs_f64() * 10.0).round();
@@ -24,7 +25,8 @@ fn the_time_left_is_that_of_the_tests_that_have_not_started() {
 
 #[test]
 fn peers_are_wanted_until_each_test_has_a_slot() {
-    let (now, mut core) = (Instant::now(), with_tests(0..64));
+    let now = Instant::now();
+    let mut core = with_tests(0..64);
     assert_eq!(core.peers_wanted(now), Some(4), "of 16 slots");
     peer(&mut core, PEER, 3 * 8);
     assert_eq!(core.peers_wanted(now), Some(7), "of 8 slots, like the first");
@@ -36,7 +38,8 @@ fn peers_are_wanted_until_each_test_has_a_slot() {
 
 #[test]
 fn short_tests_are_worth_no_peer_until_they_turn_out_to_be_long() {
-    let (now, mut core) = (Instant::now(), with_tests(0..50));
+    let now = Instant::now();
+    let mut core = with_tests(0..50);
     core.typical.add(0.01);
     peer(&mut core, PEER, 3);
     handled(&mut core, started(PEER, 1));

@@ -38,7 +38,8 @@ fn others_run_while_a_test_waits_for_its_group() {
 
 #[test]
 fn a_test_that_waits_at_a_busy_executor_moves_once_it_was_given_back() {
-    let (mut core, begun) = (Core::default(), Instant::now());
+    let mut core = Core::default();
+    let begun = Instant::now();
     at(
         &mut core,
         begun,
@@ -61,7 +62,8 @@ fn a_test_that_waits_at_a_busy_executor_moves_once_it_was_given_back() {
 
 #[test]
 fn a_peer_that_does_not_end_a_late_test_is_given_up() {
-    let (mut core, begun) = (Core::default(), Instant::now());
+    let mut core = Core::default();
+    let begun = Instant::now();
     at(
         &mut core,
         begun,

@@ -17,7 +17,8 @@ impl Core {
     /// Withdraws the lease of a test, which the caller has to queue. Returns `None` if the lease was not live.
     pub(super) fn hand_back(&mut self, lease: LeaseId, why: impl FnOnce(Place) -> Why) -> Option<Index> {
         let leased = self.leases.get(lease)?;
-        let (index, executor) = (leased.index, leased.executor);
+        let index = leased.index;
+        let executor = leased.executor;
         let begun = leased.started.map(|_| leased.attempt);
         if !self.withdraw(lease) {
             return None;

@@ -98,7 +98,8 @@ fn peers_that_leave_in_order_or_die_together_count_against_no_test() {
 #[test]
 fn a_test_that_kills_its_executor_is_an_infrastructure_error_and_the_others_pass() {
     for (death, expected) in [(Death::JobHost, 2 + 3), (Death::Daemon, 6 + 3)] {
-        let (mut room, mut deaths) = (Room::new(&[1, 2, 3]), 0);
+        let mut room = Room::new(&[1, 2, 3]);
+        let mut deaths = 0;
         let mut bob = room.join("bob", 3);
         for _ in 0..50 {
             if room.tests(bob).contains(&2) {
@@ -169,7 +170,9 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
         assert!(!room.core.over && room.core.peers_wanted(room.now) > Some(0));
         room
     };
-    let (mut back, mut late, mut given_up) = (waiting(), waiting(), waiting());
+    let mut back = waiting();
+    let mut late = waiting();
+    let mut given_up = waiting();
     let ada = back.join("ada", 1);
     back.pass(ada);
     late.wait(1);

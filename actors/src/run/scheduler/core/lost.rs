@@ -58,7 +58,8 @@ impl Core {
         let (Some(gone), had) = self.remove(executor) else { return };
         self.absences.begin(now);
         if let Some(death) = death {
-            let (place, running) = (&gone.place, running(&gone, &had));
+            let place = &gone.place;
+            let running = running(&gone, &had);
             self.strikes.add(now, Incident { death, place, reason, running, isolated: gone.isolated });
         }
         let mut moved = 0;

@@ -67,7 +67,8 @@ impl Core {
             (wait >= WORTH_MOVING).then_some((wait.to_bits(), id))
         };
         let mut victims: BinaryHeap<_> = self.executors.iter().filter_map(by_wait).collect();
-        let (mut movable, before) = (BTreeMap::new(), self.leases.last().0);
+        let mut movable = BTreeMap::new();
+        let before = self.leases.last().0;
         for &(length, thief) in idle {
             while self.executors.get(thief).is_some_and(Executor::is_idle) {
                 let Some((wait, victim)) = victims.pop() else { return };
@@ -95,7 +96,8 @@ impl Core {
     /// Moves the test of a lease to another executor, if that one may run it.
     fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId) {
         let Some(leased) = self.leases.get(lease) else { return };
-        let (index, victim) = (leased.index, leased.executor);
+        let index = leased.index;
+        let victim = leased.executor;
         if self.table.constraint(index).group.is_some() {
             if let Some(index) = self.hand_back(lease, |from| Why::TakenOver { from }) {
                 self.table.put_back(index);
@@ -116,7 +118,8 @@ impl Core {
             .filter_map(|(lease, leased)| Some((self.lateness(now, leased)?, lease)))
             .collect();
         late.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let (mut still_idle, before) = (idle, self.leases.last().0);
+        let mut still_idle = idle;
+        let before = self.leases.last().0;
         for (_, lease) in late {
             while let [(_, first), rest @ ..] = still_idle
                 && !self.executors.get(*first).is_some_and(Executor::is_idle)
@@ -127,8 +130,11 @@ impl Core {
                 return;
             }
             let Some(leased) = self.leases.get(lease) else { continue };
-            let (index, attempt, begun) = (leased.index, leased.attempt, leased.started.is_some());
-            let (at, since) = (leased.executor, leased.started.unwrap_or(leased.since));
+            let index = leased.index;
+            let attempt = leased.attempt;
+            let begun = leased.started.is_some();
+            let at = leased.executor;
+            let since = leased.started.unwrap_or(leased.since);
             if self.table.constraint(index).group.is_some() {
                 self.bring_home(lease, idle);
                 continue;

@@ -164,7 +164,8 @@ fn a_copy_that_cannot_run_here_leaves_the_one_that_runs() {
 /// Regression: a peer with one job slot kept three long tests while others were idle.
 #[test]
 fn tests_beyond_the_reported_slots_of_a_peer_are_taken_over() {
-    let (begun, mut core) = (Instant::now(), Core::default());
+    let begun = Instant::now();
+    let mut core = Core::default();
     peer(&mut core, BOB, 9);
     at(&mut core, begun, 0, found(&[1, 2, 3]));
     at(&mut core, begun, 0, started(BOB, 1));

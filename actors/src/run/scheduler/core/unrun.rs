@@ -31,7 +31,8 @@ impl Core {
         let failed = match case {
             Ok(case) => Failed::of(*case, reason),
             Err(Some(unrunnable)) => {
-                let (name, id) = (unrunnable.name, unrunnable.id);
+                let name = unrunnable.name;
+                let id = unrunnable.id;
                 Failed { name, id, case: None, outcome: Outcome::Fail, reason, changed: Default::default() }
             }
             Err(None) => Failed::nameless(test, reason),

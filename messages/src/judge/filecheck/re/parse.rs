@@ -146,7 +146,8 @@ impl Parser {
             Ok(count) if count < MAX_REPEAT => Ok(u32::try_from(count).ok()),
             _ => malformed("the repetition number is too large"),
         };
-        let (min, max) = (count(&low)?.unwrap_or(0), count(&high)?);
+        let min = count(&low)?.unwrap_or(0);
+        let max = count(&high)?;
         if max.is_some_and(|max| max < min) {
             return malformed("min repeat greater than max repeat");
         }

@@ -91,7 +91,8 @@ impl Node {
             }
             Self::Back { width, .. } => *width,
             Self::If { yes, no, .. } => {
-                let (yes, no) = (yes.width(), no.as_ref().map_or((0, 0), |no| no.width()));
+                let yes = yes.width();
+                let no = no.as_ref().map_or((0, 0), |no| no.width());
                 (yes.0.min(no.0), yes.1.max(no.1))
             }
         }
