@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use flotilla_actors::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
-use flotilla_actors::run::scheduler::{Core, Effect, Input};
+use flotilla_actors::run::scheduler::{Effect, Input, SchedulerCore};
 use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place, TestCase};
 
 const SLOTS: usize = 16;
@@ -45,7 +45,7 @@ struct Cost {
 }
 
 struct Simulation<'a> {
-    core: Core,
+    core: SchedulerCore,
     begun: Instant,
     now: Duration,
     steps: BinaryHeap<Reverse<(Duration, ExecutorId, Step)>>,

@@ -26,7 +26,7 @@ pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long `stop` waits for the daemon's end once it has drained; longer than [`CLOSE_TIMEOUT`].
 pub const END_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum length of the token of `/metrics`.
-pub const FEWEST_TOKEN_CHARS: usize = 16;
+pub const MIN_TOKEN_CHARS: usize = 16;
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -188,7 +188,7 @@ pub enum ServeError {
     },
     /// This file has no usable token for `/metrics`.
     #[error(
-        "cannot use {}: the token must be one word of at least {FEWEST_TOKEN_CHARS} ASCII characters; \
+        "cannot use {}: the token must be one word of at least {MIN_TOKEN_CHARS} ASCII characters; \
          remove the file to get a new one",
         .0.display()
     )]

@@ -6,7 +6,7 @@ use flotilla_actors::run::proxy::PeerNames;
 use flotilla_actors::trust::identity::{Home, HomeError, Identity};
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::{FEWEST_DIGITS, FEWEST_DIGITS_TO_APPROVE, FingerprintError};
+use flotilla_messages::fingerprint::{FingerprintError, MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Answer, Overview, PeerView, Question};
 
 use crate::peerd::changed::Changed;
@@ -102,7 +102,7 @@ impl Online {
         self.ask(async |client| {
             let peers = client.peers().await?;
             let by_digits =
-                Fingerprint::resolve(named, FEWEST_DIGITS, peers.iter().map(|peer| peer.fingerprint));
+                Fingerprint::resolve(named, MIN_DIGITS, peers.iter().map(|peer| peer.fingerprint));
             let key = match by_digits {
                 Ok(key) => key,
                 // A name may consist of hexadecimal digits.
@@ -126,7 +126,7 @@ fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>
 
 /// Returns the key among the daemon's peers that these digits stand for in an approval.
 pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
-    match Fingerprint::resolve(digits, FEWEST_DIGITS_TO_APPROVE, peers.iter().map(|peer| peer.fingerprint)) {
+    match Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, peers.iter().map(|peer| peer.fingerprint)) {
         Err(FingerprintError::Unknown(_)) => Err(OnlineError::NotHeard),
         key => Ok(key?),
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flotilla_actors::run::daemon_client::{AskError, Client};
 use flotilla_actors::trust::identity::Home;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::FEWEST_DIGITS;
+use flotilla_messages::fingerprint::MIN_DIGITS;
 use flotilla_messages::port::local::{Answer, PairWith, PairedMachine, PairingEvent, PeerView, Question};
 use flotilla_messages::port::status::STATUS_PORT;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
@@ -25,7 +25,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// The number of polls between two looks at the machines in sight.
 const POLLS_PER_LOOK: u32 = 5;
 /// Maximum number of machines that are listed in a message.
-const MOST_LISTED: usize = 16;
+const MAX_LISTED: usize = 16;
 
 /// Pairs this machine with `host`, or with all on which `peerd pair` runs as well.
 pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
@@ -73,7 +73,7 @@ fn is_trusted(peer: &PeerView) -> bool {
 async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError> {
     let peers = peers(client).await?;
     let is_meant = |peer: &&PeerView| {
-        let digits = host.len() >= FEWEST_DIGITS;
+        let digits = host.len() >= MIN_DIGITS;
         peer.name.as_deref() == Some(host)
             || ip(peer) == Some(host)
             || (digits && peer.fingerprint.to_string().starts_with(&host.to_ascii_lowercase()))
@@ -252,10 +252,10 @@ fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[Pe
     text
 }
 
-/// The names in a row, the first [`MOST_LISTED`] of them.
+/// The names in a row, the first [`MAX_LISTED`] of them.
 fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
-    let more = names.len().saturating_sub(MOST_LISTED);
-    let text = names.take(MOST_LISTED).collect::<Vec<_>>().join(", ");
+    let more = names.len().saturating_sub(MAX_LISTED);
+    let text = names.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
     if more > 0 { format!("{text} and {more} more") } else { text }
 }
 

@@ -154,7 +154,7 @@ pub fn text(peers: &[PeerView], all: bool) -> String {
 }
 
 /// Maximum number of machines in a list that are not trusted: anybody can announce any number of them.
-pub const MOST_STRANGERS: usize = 20;
+pub const MAX_STRANGERS: usize = 20;
 
 /// Sorts peers: those that can be used come first, then other trusted ones, then revoked ones, then strangers.
 fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
@@ -168,7 +168,7 @@ fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
 /// Returns the sorted peers without surplus strangers, and the line that counts those, if there are any.
 fn foremost(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
     let mut shown = ranked(peers);
-    shown.truncate(shown.partition_point(|peer| !peer.chain.is_empty()) + MOST_STRANGERS);
+    shown.truncate(shown.partition_point(|peer| !peer.chain.is_empty()) + MAX_STRANGERS);
     let rest = match peers.len() - shown.len() {
         0 => String::new(),
         1 => "and 1 more that is not trusted (see `peerd peers --all`)\n".to_owned(),

@@ -9,7 +9,7 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_actors::trust::identity::{Home, public_key_file};
 use flotilla_actors::trust::{Input, Policy};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::{FEWEST_DIGITS, FEWEST_DIGITS_TO_APPROVE};
+use flotilla_messages::fingerprint::{MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Consequence, PeerView};
 
 use crate::peerd::changed::Changed;
@@ -43,7 +43,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
             let mut offline = Offline::open(home, policy(home)?)?;
             let key = match digits {
                 Some(digits) => {
-                    let name = Fingerprint::resolve(digits, FEWEST_DIGITS_TO_APPROVE, offline.known())?;
+                    let name = Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
                     offline.key(&name).ok_or(CommandError::NoKey(name))?
                 }
                 None => key_in(named)?,
@@ -104,7 +104,7 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
         Some(daemon) => daemon.revoke(named)?,
         None => {
             let mut offline = Offline::open(home, policy(home)?)?;
-            let key = Fingerprint::resolve(named, FEWEST_DIGITS, offline.known())?;
+            let key = Fingerprint::resolve(named, MIN_DIGITS, offline.known())?;
             offline.change(key, Input::Revoke(key))?
         }
     };

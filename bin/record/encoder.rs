@@ -14,7 +14,7 @@ use super::form::values::{micros, nanos, peer_of, text_of};
 use super::secrets::Secrets;
 
 /// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
-const MOST_OUTPUT: usize = LONGEST_LINE / 8;
+const MAX_OUTPUT: usize = LONGEST_LINE / 8;
 
 /// What reporters know besides the events. It goes into the log, so that a replay needs no tree.
 pub trait RunFacts: Send {
@@ -129,10 +129,10 @@ fn cut_outputs(report: &mut TestReport) {
         others.filter_map(|attempt| attempt.output.as_mut()).chain(&mut report.output).collect();
     let size: usize =
         outputs.iter().map(|output| output.stdout.bytes.len() + output.stderr.bytes.len()).sum();
-    if size <= MOST_OUTPUT {
+    if size <= MAX_OUTPUT {
         return;
     }
-    let cap = MOST_OUTPUT / 2 / outputs.len();
+    let cap = MAX_OUTPUT / 2 / outputs.len();
     for output in outputs {
         output.stdout.cut_to(cap);
         output.stderr.cut_to(cap);

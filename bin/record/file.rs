@@ -15,7 +15,7 @@ use super::form::line::LONGEST_LINE;
 use super::form::values::micros;
 
 /// The maximum size of all records of a store in bytes, and so of one.
-pub const MOST_BYTES: u64 = 200_000_000;
+pub const MAX_BYTES: u64 = 200_000_000;
 /// The first bytes of a frame that decoders skip (RFC 8878, 3.1.2).
 pub const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 /// The first bytes of a compressed frame.
@@ -37,7 +37,7 @@ impl RecordFile {
         let mark = if is_own { mark(&file.metadata()?) } else { Vec::new() };
         // To exceed `ulimit -f` would kill the runner.
         let limit = rustix::process::getrlimit(rustix::process::Resource::Fsize).current;
-        let mut file = LimitedFile { file, room: limit.unwrap_or(u64::MAX).min(MOST_BYTES) };
+        let mut file = LimitedFile { file, room: limit.unwrap_or(u64::MAX).min(MAX_BYTES) };
         file.write_all(&mark)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
@@ -88,7 +88,7 @@ fn skippable(content: &[u8]) -> Vec<u8> {
 
 /// Returns a frame that makes a record at least this large; nothing if it is so already.
 pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
-    match least_size.min(MOST_BYTES).saturating_sub(record.metadata()?.len()) {
+    match least_size.min(MAX_BYTES).saturating_sub(record.metadata()?.len()) {
         0 => Ok(Vec::new()),
         missing => Ok(skippable(&vec![0; missing as usize])),
     }

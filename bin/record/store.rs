@@ -14,13 +14,13 @@ use std::{fmt, io};
 use flotilla_actors::history::{BUILD_HISTORY_DIR, check_not_planted};
 
 use super::error::RecordError;
-use super::file::{MOST_BYTES, RecordFile, is_being_written, last_line};
+use super::file::{MAX_BYTES, RecordFile, is_being_written, last_line};
 use super::form::end::RunBrief;
 use super::form::line::{CountsForm, EventLine, LineBody};
 use super::reader::RunReader;
 
 /// The number of runs that a store keeps.
-const MOST_RUNS: usize = 20;
+const MAX_RUNS: usize = 20;
 /// What follows the number in the name of a record.
 const SUFFIX: &str = ".ndjson.zst";
 
@@ -186,12 +186,12 @@ impl RecordStore {
         let mut size = 0_u64;
         for (newer, number) in self.numbers().unwrap_or_default().into_iter().rev().enumerate() {
             size = size.saturating_add(self.size(number));
-            let is_beyond = newer >= MOST_RUNS || size > MOST_BYTES;
+            let is_beyond = newer >= MAX_RUNS || size > MAX_BYTES;
             if is_beyond && number != kept && self.file(number).is_ok_and(|file| !is_being_written(&file)) {
                 self.remove(number);
             }
         }
-        MOST_BYTES.saturating_sub(size)
+        MAX_BYTES.saturating_sub(size)
     }
 
     /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.
@@ -214,7 +214,7 @@ mod tests {
         assert_eq!(store.numbers().unwrap(), Vec::from_iter([1, 3].into_iter().chain(6..=25)));
 
         for number in [22, 24] {
-            File::create(store.path(number)).unwrap().set_len(MOST_BYTES * 2 / 3).unwrap();
+            File::create(store.path(number)).unwrap().set_len(MAX_BYTES * 2 / 3).unwrap();
         }
         store.prune(25);
         assert_eq!(store.numbers().unwrap(), [1, 23, 24, 25]);

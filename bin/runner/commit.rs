@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 /// The most bytes that are read of a file. Branches come first among packed references.
-const MOST_BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 1 << 20;
 
 /// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
 pub fn checked_out(root: &Path) -> Option<String> {
@@ -33,7 +33,7 @@ pub fn checked_out(root: &Path) -> Option<String> {
 fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
     let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
     let file = is_regular.then(|| flotilla_roots::open(path).ok()).flatten();
-    file.into_iter().flat_map(|file| BufReader::new(file.take(MOST_BYTES)).lines().map_while(Result::ok))
+    file.into_iter().flat_map(|file| BufReader::new(file.take(MAX_BYTES)).lines().map_while(Result::ok))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::runner::owners::owner;
 use crate::runner::settings::Settings;
 
 /// The maximum size of the file in bytes.
-const MOST_BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 1 << 20;
 
 /// A valid file.
 pub struct ConfigFile {
@@ -49,7 +49,7 @@ impl ConfigFile {
             return Err(ConfigError::OtherOwner { path, uid, way_out });
         }
         let Some((file, found)) = opened.map_err(unreadable)? else { return Ok(None) };
-        let text = io::read_to_string(file.take(MOST_BYTES)).map_err(unreadable)?;
+        let text = io::read_to_string(file.take(MAX_BYTES)).map_err(unreadable)?;
         let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
             if credentials::are_in(&text) { credentials::without_values(error) } else { error }
         })?;
@@ -80,7 +80,7 @@ fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
         opened => opened?,
     };
     let found = file.metadata()?;
-    if !found.is_file() || found.len() > MOST_BYTES {
+    if !found.is_file() || found.len() > MAX_BYTES {
         return Err(io::Error::other("not a regular file of at most 1 MiB"));
     }
     Ok(Some((file, found)))

@@ -83,17 +83,17 @@ pub fn before_run(tree: &Products, selectors: &[OsString]) {
 }
 
 /// The number of skipped tests that are named.
-const MOST_SKIPPED: usize = 10;
+const MAX_SKIPPED: usize = 10;
 
 /// Prints why tests that were requested by name do not run.
 pub fn skipped_by_name(tree: &Products) {
     let skipped = tree.skipped_by_name();
-    for SkippedTest { name, skip, .. } in skipped.iter().take(MOST_SKIPPED) {
+    for SkippedTest { name, skip, .. } in skipped.iter().take(MAX_SKIPPED) {
         let lifted = if skip.is_lifted_by_option() { "; --run-skipped runs it" } else { "" };
         notice!("runner: skipped: {}: {skip}{lifted}", name.path());
     }
-    if skipped.len() > MOST_SKIPPED {
-        let more = skipped.len() - MOST_SKIPPED;
+    if skipped.len() > MAX_SKIPPED {
+        let more = skipped.len() - MAX_SKIPPED;
         notice!("runner: skipped: {more} more tests; --list-format=json has the reasons");
     }
 }

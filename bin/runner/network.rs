@@ -48,7 +48,7 @@ const DEFAULT_PEER_TIMEOUT: u32 = 120;
 /// The default of `--infra-wait`, in seconds.
 const DEFAULT_INFRA_WAIT: u32 = 60;
 /// The most strangers that a run records. Anybody on the network can make up thousands.
-const MOST_STRANGERS: usize = 32;
+const MAX_STRANGERS: usize = 32;
 
 /// The other machines that a run can use.
 #[derive(Default)]
@@ -389,7 +389,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
         };
         Some(PeerNews { peer: name, part })
     };
-    trusted.chain(strangers.take(MOST_STRANGERS)).filter_map(news).collect()
+    trusted.chain(strangers.take(MAX_STRANGERS)).filter_map(news).collect()
 }
 
 /// A peer that was named on the command line.

@@ -23,7 +23,7 @@ use crate::runner::special::Special;
 use crate::terminal::{can_redraw, has_keys};
 
 /// The number of failures that are shown in full on a terminal, unless --show-output is given.
-const MOST_ON_TERMINAL: usize = 30;
+const MAX_ON_TERMINAL: usize = 30;
 
 /// Standard output, in colour if the settings and the terminal allow it.
 pub fn console(settings: &Settings) -> Console {
@@ -209,7 +209,7 @@ pub fn of_kept(settings: &Settings, context: &Context) -> Result<Option<Box<dyn 
 pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported) {
     let shown = settings.show_output.unwrap_or(ShowOutput::Failed);
     let limited = settings.show_output.is_none() && io::stdout().is_terminal();
-    let most = if limited { MOST_ON_TERMINAL } else { usize::MAX };
+    let most = if limited { MAX_ON_TERMINAL } else { usize::MAX };
     (
         ShownOutput { failed: shown.of_failed(), passed: shown.of_passed() },
         Reported::new(repeats.is_several(), most),

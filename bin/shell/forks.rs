@@ -17,9 +17,9 @@ use super::engine::{self, Realm};
 use super::host::read_source;
 
 /// The maximum number of realms with a harness. Each makes every fork a little slower.
-const MOST_HARNESSES: usize = 6;
+const MAX_HARNESSES: usize = 6;
 /// The maximum number of realms of any kind.
-const MOST_REALMS: usize = 12;
+const MAX_REALMS: usize = 12;
 
 /// Runs the shell with the words after `runner shell`. Returns the exit code. A script that calls `quit` ends the
 /// process at once.
@@ -84,9 +84,9 @@ impl Realms {
         if known.is_none() {
             let is_worthwhile = match &kind.1 {
                 Some(harness) => {
-                    at < MOST_HARNESSES && !self.seen.insert(self.seen.hasher().hash_one(harness))
+                    at < MAX_HARNESSES && !self.seen.insert(self.seen.hasher().hash_one(harness))
                 }
-                None => at < MOST_REALMS,
+                None => at < MAX_REALMS,
             };
             let realm = is_worthwhile.then(|| Realm::prepared(kind.0.clone(), kind.1.clone()))?;
             self.prepared.push((kind, realm));

@@ -4,7 +4,7 @@
 
 use bytes::BytesMut;
 use flotilla_fuzz::framed;
-use flotilla_messages::port::activity::{Activity, MOST_LISTED};
+use flotilla_messages::port::activity::{Activity, MAX_LISTED};
 use flotilla_messages::wire::{Codec, Limits};
 use libfuzzer_sys::fuzz_target;
 
@@ -12,7 +12,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut input = BytesMut::from(&framed(bytes)[..]);
     let Ok(Some(activity)) = Codec::new(Limits::ESTABLISHED).decode::<Activity>(&mut input) else { return };
     let Activity { jobs, runs, .. } = activity.sanitized();
-    assert!(jobs.len() <= MOST_LISTED && runs.len() <= MOST_LISTED);
+    assert!(jobs.len() <= MAX_LISTED && runs.len() <= MAX_LISTED);
     let subjects = jobs.iter().map(|job| &job.subject).chain(runs.iter().map(|run| &run.subject));
     for name in subjects.flat_map(|subject| [&subject.tree, &subject.suite]) {
         assert!(name.len() <= 128 && !name.contains(char::is_control));

@@ -9,7 +9,7 @@ use flotilla_fuzz::{altered, signed_again};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{
-    DOMAIN, LIFETIME, MOST_APPROVALS, MOST_BYTES, SignedStatement, Statement,
+    DOMAIN, LIFETIME, MAX_APPROVALS, MAX_BYTES, SignedStatement, Statement,
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -44,7 +44,7 @@ fuzz_target!(|input: &[u8]| {
     let Ok(statement) = SignedStatement::open(&bytes) else { return };
     let content = statement.content();
     assert_eq!(statement.bytes(), bytes);
-    assert!(bytes.len() <= MOST_BYTES && content.approvals.len() <= MOST_APPROVALS);
+    assert!(bytes.len() <= MAX_BYTES && content.approvals.len() <= MAX_APPROVALS);
     let (body, signature) = bytes.split_last_chunk::<64>().expect("a signature was read");
     let signature = Signature::from_bytes(signature);
     content.issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");

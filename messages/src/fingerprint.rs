@@ -22,11 +22,11 @@ const DIGITS: usize = 64;
 
 /// The fewest digits accepted as a prefix where no trust is granted. Two keys with the same prefix of this length are
 /// a rare accident, but can be made on purpose within seconds.
-pub const FEWEST_DIGITS: usize = 6;
+pub const MIN_DIGITS: usize = 6;
 
 /// The fewest digits accepted as a prefix where trust is granted: finding another key that matches 64 given bits is
 /// infeasible.
-pub const FEWEST_DIGITS_TO_APPROVE: usize = 16;
+pub const MIN_DIGITS_TO_APPROVE: usize = 16;
 
 /// A public key's identity: the SHA-256 of its SubjectPublicKeyInfo.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -82,8 +82,8 @@ impl Fingerprint {
     /// Resolves `text`: a complete fingerprint, known or not, or a prefix of exactly one of `known`.
     ///
     /// # Errors
-    /// [`FingerprintError`] for invalid characters, for fewer than `fewest` digits ([`FEWEST_DIGITS`] or
-    /// [`FEWEST_DIGITS_TO_APPROVE`]), and for a prefix that matches none or several of `known`. `known` may contain a
+    /// [`FingerprintError`] for invalid characters, for fewer than `fewest` digits ([`MIN_DIGITS`] or
+    /// [`MIN_DIGITS_TO_APPROVE`]), and for a prefix that matches none or several of `known`. `known` may contain a
     /// fingerprint more than once.
     pub fn resolve(
         text: &str,
@@ -112,9 +112,9 @@ impl Fingerprint {
         found.ok_or(FingerprintError::Unknown(prefix))
     }
 
-    /// The first [`FEWEST_DIGITS_TO_APPROVE`] digits: enough for every command.
+    /// The first [`MIN_DIGITS_TO_APPROVE`] digits: enough for every command.
     pub fn short(&self) -> String {
-        self.to_string().chars().take(FEWEST_DIGITS_TO_APPROVE).collect()
+        self.to_string().chars().take(MIN_DIGITS_TO_APPROVE).collect()
     }
 }
 
@@ -245,7 +245,7 @@ mod tests {
             Fingerprint(bytes)
         };
         let known = [with([0xab, 0xcd, 0xef, 1]), with([0xab, 0xcd, 0xef, 2]), with([0x12, 0x34, 0x56, 0])];
-        let resolve = |text: &str| Fingerprint::resolve(text, FEWEST_DIGITS, known);
+        let resolve = |text: &str| Fingerprint::resolve(text, MIN_DIGITS, known);
         assert_eq!(resolve("123456"), Ok(known[2]));
         assert_eq!(resolve("ABCDEF01"), Ok(known[0]));
         assert!(matches!(resolve("abcdef"), Err(FingerprintError::Ambiguous { .. })));
@@ -254,11 +254,11 @@ mod tests {
         assert!(matches!(resolve("../../etc"), Err(FingerprintError::Malformed(_))));
         assert!(matches!(resolve(&"f".repeat(65)), Err(FingerprintError::Malformed(_))));
         assert_eq!(
-            Fingerprint::resolve("123456", FEWEST_DIGITS, [known[2], known[2]]),
+            Fingerprint::resolve("123456", MIN_DIGITS, [known[2], known[2]]),
             Ok(known[2]),
             "twice the same"
         );
-        let short = Fingerprint::resolve("123456", FEWEST_DIGITS_TO_APPROVE, known);
+        let short = Fingerprint::resolve("123456", MIN_DIGITS_TO_APPROVE, known);
         assert!(matches!(short, Err(FingerprintError::TooShort { fewest: 16, .. })));
         let stranger = with([9, 9, 9, 9]);
         assert_eq!(resolve(&stranger.to_string()), Ok(stranger), "a whole one need not be known");
@@ -275,7 +275,7 @@ mod tests {
         #[test]
         fn no_text_makes_it_panic(text in ".{0,80}") {
             let _ = text.parse::<Fingerprint>();
-            let _ = Fingerprint::resolve(&text, FEWEST_DIGITS, [Fingerprint([7; 32])]);
+            let _ = Fingerprint::resolve(&text, MIN_DIGITS, [Fingerprint([7; 32])]);
         }
     }
 }

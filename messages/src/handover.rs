@@ -19,9 +19,9 @@ const DOMAIN: &[u8] = b"flotilla handover v1\0";
 /// The size of a handover, in bytes.
 pub const HANDOVER_SIZE: usize = 2 * 32 + 2 * 64;
 /// The maximum number of handovers in one message.
-pub const MOST_HANDOVERS: usize = 1024;
+pub const MAX_HANDOVERS: usize = 1024;
 /// How many of its latest handovers a machine presents. They fit into the one message of a stranger.
-pub const MOST_PRESENTED: usize = 8;
+pub const MAX_PRESENTED: usize = 8;
 
 /// A handover whose signatures have been verified; it cannot be constructed otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]

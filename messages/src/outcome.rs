@@ -220,7 +220,7 @@ pub struct Output {
     #[serde(default)]
     pub memory: Memory,
     /// Processes of the test that were still running when the leader had ended, except after a timeout. They were
-    /// killed. At most [`MOST_LEFT_BEHIND`] are listed.
+    /// killed. At most [`MAX_LEFT_BEHIND`] are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_behind: Vec<LeftBehind>,
     /// When the leader was spawned, by the clock of the machine that spawned it: never sent to another machine.
@@ -235,7 +235,7 @@ pub struct Output {
 }
 
 /// The maximum length of [`Output::left_behind`].
-pub const MOST_LEFT_BEHIND: usize = 8;
+pub const MAX_LEFT_BEHIND: usize = 8;
 
 /// A process that outlived its test. Formats as `sleep (pid 4711)`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

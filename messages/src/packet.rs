@@ -22,11 +22,11 @@ const DOMAIN: &[u8] = b"flotilla work packet v1\0";
 const KEY_SIZE: usize = 32;
 const SIGNATURE_SIZE: usize = 64;
 /// The maximum size of a packet in bytes: enough for an environment of about a thousand variables.
-pub const MOST_BYTES: usize = 256 << 10;
+pub const MAX_BYTES: usize = 256 << 10;
 /// The maximum number of environment variables.
-pub const MOST_VARIABLES: usize = 1024;
+pub const MAX_VARIABLES: usize = 1024;
 /// The maximum number of entries in each list about the engine.
-pub const MOST_NEEDS: usize = 256;
+pub const MAX_NEEDS: usize = 256;
 
 /// A client's request to a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ pub struct WorkPacket {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trials: Vec<crate::Trial>,
     /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS, *_SYMBOLIZER_PATH, and
-    /// those requested by name. At most [`MOST_VARIABLES`].
+    /// those requested by name. At most [`MAX_VARIABLES`].
     pub env: Vec<(String, String)>,
     /// Maximum number of bytes kept of each output stream of a test.
     pub output_cap: u64,
@@ -159,7 +159,7 @@ pub struct SignedPacket {
 /// Why bytes are not a packet.
 #[derive(Debug, thiserror::Error)]
 pub enum PacketError {
-    /// Truncated, or larger than [`MOST_BYTES`].
+    /// Truncated, or larger than [`MAX_BYTES`].
     #[error("a work packet of {0} bytes")]
     Size(usize),
     /// The signer's key is invalid, or a weak one that anybody can sign for.
@@ -172,10 +172,10 @@ pub enum PacketError {
     #[error("a work packet that cannot be read: {0}")]
     Body(String),
     /// Too many environment variables.
-    #[error("a work packet with {0} variables, more than {MOST_VARIABLES}")]
+    #[error("a work packet with {0} variables, more than {MAX_VARIABLES}")]
     TooMany(usize),
     /// A list about the engine is too long.
-    #[error("a work packet with {0} entries about the engine, more than {MOST_NEEDS}")]
+    #[error("a work packet with {0} entries about the engine, more than {MAX_NEEDS}")]
     Needs(usize),
 }
 
@@ -183,12 +183,12 @@ impl WorkPacket {
     /// The bytes of the packet, signed with `key`.
     ///
     /// # Errors
-    /// [`PacketError`] when the packet exceeds [`MOST_BYTES`].
+    /// [`PacketError`] when the packet exceeds [`MAX_BYTES`].
     pub fn sign(&self, key: &SigningKey) -> Result<Vec<u8>, PacketError> {
         let body = body::write(self).map_err(PacketError::Body)?;
         let signature = key.sign(&[DOMAIN, &body].concat());
         let bytes = [key.verifying_key().as_bytes().as_slice(), &signature.to_bytes(), &body].concat();
-        if bytes.len() > MOST_BYTES { Err(PacketError::Size(bytes.len())) } else { Ok(bytes) }
+        if bytes.len() > MAX_BYTES { Err(PacketError::Size(bytes.len())) } else { Ok(bytes) }
     }
 }
 
@@ -200,7 +200,7 @@ impl SignedPacket {
     /// [`PacketError`] for anything but the exact bytes signed by the key it names.
     pub fn open(bytes: &[u8]) -> Result<Self, PacketError> {
         let size = || PacketError::Size(bytes.len());
-        if bytes.len() > MOST_BYTES {
+        if bytes.len() > MAX_BYTES {
             return Err(size());
         }
         let (key, rest) = bytes.split_first_chunk::<KEY_SIZE>().ok_or_else(size)?;
@@ -209,11 +209,11 @@ impl SignedPacket {
         key.verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
             .map_err(|_| PacketError::Signature)?;
         let content: WorkPacket = body::read(body).map_err(PacketError::Body)?;
-        if content.env.len() > MOST_VARIABLES {
+        if content.env.len() > MAX_VARIABLES {
             return Err(PacketError::TooMany(content.env.len()));
         }
         if let Engine::Native(native) = &content.engine
-            && native.longest() > MOST_NEEDS
+            && native.longest() > MAX_NEEDS
         {
             return Err(PacketError::Needs(native.longest()));
         }
@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn too_many_variables_are_refused_however_well_they_are_signed() {
-        let env = vec![("A".to_owned(), String::new()); MOST_VARIABLES + 1];
+        let env = vec![("A".to_owned(), String::new()); MAX_VARIABLES + 1];
         let bytes = WorkPacket { env, ..packet() }.sign(&key(1)).unwrap();
         assert!(matches!(SignedPacket::open(&bytes), Err(PacketError::TooMany(_))));
     }
@@ -302,9 +302,9 @@ mod tests {
     #[test]
     fn endless_lists_about_the_engine_are_refused() {
         let version = Version { library: "libc.so.6".into(), name: "GLIBC_2.38".into() };
-        let words = vec![String::new(); MOST_NEEDS + 1];
+        let words = vec![String::new(); MAX_NEEDS + 1];
         for native in [
-            Native { versions: vec![version; MOST_NEEDS + 1], ..Native::here() },
+            Native { versions: vec![version; MAX_NEEDS + 1], ..Native::here() },
             Native { probes: vec![words.clone()], ..Native::here() },
             Native { libraries: words, ..Native::here() },
         ] {

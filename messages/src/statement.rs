@@ -9,9 +9,9 @@
 //! | 8 | serial, big-endian; the higher one replaces the lower one |
 //! | 8 | issued, seconds since 1970, big-endian |
 //! | 8 | expires, in the same form |
-//! | 2 | the number of approvals, big-endian, at most [`MOST_APPROVALS`] |
+//! | 2 | the number of approvals, big-endian, at most [`MAX_APPROVALS`] |
 //! | 32 each | their fingerprints, each greater than the one before |
-//! | 40 each | at most [`MOST_REVOCATIONS`] revocations: a fingerprint, and a time in the same form |
+//! | 40 each | at most [`MAX_REVOCATIONS`] revocations: a fingerprint, and a time in the same form |
 //! | 64 | Ed25519 signature over [`DOMAIN`] and all of the above |
 //!
 //! Each statement has exactly one encoding, and signatures are verified over the bytes received, never over a
@@ -29,10 +29,10 @@ use crate::fingerprint::{Fingerprint, KeyError, key_of_bytes};
 pub const DOMAIN: &[u8] = b"flotilla statement v1\0";
 
 /// The maximum number of approvals in one statement; bounds the size of a statement to about 16 KiB.
-pub const MOST_APPROVALS: usize = 512;
+pub const MAX_APPROVALS: usize = 512;
 
 /// The maximum number of revocations in one statement, which has the latest ones.
-pub const MOST_REVOCATIONS: usize = 32;
+pub const MAX_REVOCATIONS: usize = 32;
 
 /// A day, in seconds.
 const DAY_SECONDS: u64 = 24 * 60 * 60;
@@ -55,8 +55,8 @@ const REVOCATION_SIZE: usize = 32 + 8;
 const SIGNATURE_SIZE: usize = 64;
 
 /// The maximum size of a statement, in bytes. Readers of files and sockets need not read further.
-pub const MOST_BYTES: usize =
-    HEAD_SIZE + MOST_APPROVALS * APPROVAL_SIZE + MOST_REVOCATIONS * REVOCATION_SIZE + SIGNATURE_SIZE;
+pub const MAX_BYTES: usize =
+    HEAD_SIZE + MAX_APPROVALS * APPROVAL_SIZE + MAX_REVOCATIONS * REVOCATION_SIZE + SIGNATURE_SIZE;
 
 /// The content of a statement: not signed yet, or taken from a [`SignedStatement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,11 +90,11 @@ pub enum StatementError {
     /// The length does not match the number of approvals.
     #[error("the statement's size of {0} bytes does not match its content")]
     Length(usize),
-    /// More than [`MOST_APPROVALS`] approvals.
-    #[error("the statement has {0} approvals, more than the limit of {MOST_APPROVALS}")]
+    /// More than [`MAX_APPROVALS`] approvals.
+    #[error("the statement has {0} approvals, more than the limit of {MAX_APPROVALS}")]
     TooMany(usize),
-    /// More than [`MOST_REVOCATIONS`] revocations.
-    #[error("the statement has more than {MOST_REVOCATIONS} revocations")]
+    /// More than [`MAX_REVOCATIONS`] revocations.
+    #[error("the statement has more than {MAX_REVOCATIONS} revocations")]
     TooManyRevocations,
     /// Approvals that are not sorted, or duplicates.
     #[error("the statement's approvals are not in order")]
@@ -190,10 +190,10 @@ impl Statement {
 
     /// Checks the rules that apply to every statement, regardless of its signer and of the current time.
     fn check(&self) -> Result<(), StatementError> {
-        if self.approvals.len() > MOST_APPROVALS {
+        if self.approvals.len() > MAX_APPROVALS {
             return Err(StatementError::TooMany(self.approvals.len()));
         }
-        if self.revocations.len() > MOST_REVOCATIONS {
+        if self.revocations.len() > MAX_REVOCATIONS {
             return Err(StatementError::TooManyRevocations);
         }
         if !self.approvals.is_sorted_by(|a, b| a < b) {
@@ -268,10 +268,10 @@ impl SignedStatement {
         let length = || StatementError::Length(bytes.len());
         let count = bytes.get(HEAD_SIZE - 2..).and_then(|rest| rest.first_chunk::<2>()).ok_or_else(length)?;
         let count = usize::from(u16::from_be_bytes(*count));
-        if count > MOST_APPROVALS {
+        if count > MAX_APPROVALS {
             return Err(StatementError::TooMany(count));
         }
-        if bytes.len() > MOST_BYTES {
+        if bytes.len() > MAX_BYTES {
             return Err(length());
         }
         let (body, signature) = bytes.split_last_chunk::<SIGNATURE_SIZE>().ok_or_else(length)?;
@@ -461,17 +461,17 @@ mod tests {
         };
         let with = |approvals| Statement { approvals, ..statement(&[]) };
         let revocation = Revocation { key: Fingerprint([9; 32]), time: NOW };
-        let revocations = vec![revocation; MOST_REVOCATIONS + 1];
+        let revocations = vec![revocation; MAX_REVOCATIONS + 1];
         let more = Statement { revocations, ..statement(&[]) };
         assert_eq!(SignedStatement::open(&forced(&more)), Err(StatementError::TooManyRevocations));
-        let revocations = vec![revocation; MOST_REVOCATIONS];
+        let revocations = vec![revocation; MAX_REVOCATIONS];
         let most =
-            Statement { revocations, ..with(fingerprints(MOST_APPROVALS as u32)) }.sign(&key(1)).unwrap();
-        assert_eq!(most.bytes().len(), MOST_BYTES);
+            Statement { revocations, ..with(fingerprints(MAX_APPROVALS as u32)) }.sign(&key(1)).unwrap();
+        assert_eq!(most.bytes().len(), MAX_BYTES);
         assert!(SignedStatement::open(most.bytes()).is_ok());
-        let more = with(fingerprints(MOST_APPROVALS as u32 + 1));
-        assert_eq!(SignedStatement::open(&forced(&more)), Err(StatementError::TooMany(MOST_APPROVALS + 1)));
-        assert_eq!(more.sign(&key(1)), Err(StatementError::TooMany(MOST_APPROVALS + 1)));
+        let more = with(fingerprints(MAX_APPROVALS as u32 + 1));
+        assert_eq!(SignedStatement::open(&forced(&more)), Err(StatementError::TooMany(MAX_APPROVALS + 1)));
+        assert_eq!(more.sign(&key(1)), Err(StatementError::TooMany(MAX_APPROVALS + 1)));
         let [a, b] = fingerprints(2)[..] else { panic!() };
         for bad in [vec![b, a], vec![a, a]] {
             assert_eq!(SignedStatement::open(&forced(&with(bad.clone()))), Err(StatementError::Order));
@@ -489,7 +489,7 @@ mod tests {
             let signature = key(1).sign(&[DOMAIN, &body].concat()).to_bytes();
             let bytes = [&body[..], &signature].concat();
             let wanted = match usize::from(count) {
-                count if count > MOST_APPROVALS => StatementError::TooMany(count),
+                count if count > MAX_APPROVALS => StatementError::TooMany(count),
                 _ => StatementError::Length(bytes.len()),
             };
             assert_eq!(SignedStatement::open(&bytes), Err(wanted), "{approvals} approvals, {count} claimed");

@@ -14,7 +14,7 @@ use flotilla_actors::net::link::{
 use flotilla_actors::run::proxy::{Reach, Target};
 use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::judge::Judgement;
-use flotilla_messages::port::work::{JudgedRun, MOST_NEWS, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{JudgedRun, MAX_NEWS, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Captured, Exit, Fingerprint, Memory, Outcome, Output, TestName};
 
@@ -108,7 +108,7 @@ impl Host {
     fn said(&mut self, link: &Addr<Link<WorkMessage>>, message: WorkMessage) {
         let say = |message| link.do_send(SendMessage(message));
         let news = |news: Vec<RemoteNews>| {
-            for some in news.chunks(MOST_NEWS) {
+            for some in news.chunks(MAX_NEWS) {
                 say(WorkMessage::News(some.to_vec()));
             }
         };

@@ -4,7 +4,7 @@ use flotilla_actors::daemon::DaemonEvent;
 use flotilla_actors::run::daemon_client::{AskError, Client, ConnectError};
 
 use flotilla_messages::port::local::{
-    Answer, Consequence, LONGEST_TEXT, LocalMessage, MOST_DURATIONS, PEERS_A_PAGE, Question, TestDuration,
+    Answer, Consequence, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, PEERS_A_PAGE, Question, TestDuration,
 };
 
 use crate::harness::{Cluster, Polls, linked};
@@ -128,7 +128,7 @@ async fn durations_are_kept_and_given_back_and_too_many_are_refused() {
     let asked = Question::Durations { configuration: "x64.release".to_owned(), after: Some(3) };
     let page = tests[4..].to_vec();
     assert_eq!(other.ask(asked).await.unwrap(), Answer::Durations { page, more: false });
-    let many = vec![TestDuration { test: 1, millis: 1 }; MOST_DURATIONS + 1];
+    let many = vec![TestDuration { test: 1, millis: 1 }; MAX_DURATIONS + 1];
     for (configuration, tests) in [("x".repeat(LONGEST_TEXT + 1), tests), ("x".to_owned(), many)] {
         let refused = client.ask(inform(configuration, tests)).await.unwrap_err();
         assert!(matches!(refused, AskError::Refused(_)), "{refused}");

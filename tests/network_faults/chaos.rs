@@ -28,7 +28,7 @@ const TESTS: usize = 120;
 /// Number of runs, unless `FLOTILLA_CHAOS_RUNS` sets it.
 const RUNS: u64 = 2;
 /// Ends the search for seeds with faults that do not exist, or never meet.
-const MOST_SEEDS: u64 = 10_000_000;
+const MAX_SEEDS: u64 = 10_000_000;
 /// Size of each peer's disk in MiB.
 const DISK: u32 = 24;
 /// Longer than a link survives.
@@ -325,7 +325,7 @@ fn many_runs_with_random_faults_lose_nothing() {
         wanted.split(',').all(|fault| faults.contains(fault))
     };
     let runs = setting("FLOTILLA_CHAOS_RUNS").unwrap_or(RUNS) as usize;
-    let seeds = Mutex::new((first..first + MOST_SEEDS).filter(is_wanted).take(runs));
+    let seeds = Mutex::new((first..first + MAX_SEEDS).filter(is_wanted).take(runs));
     let one_fleet = || series(|| seeds.lock().unwrap().next());
     let results = std::thread::scope(|scope| {
         let others: Vec<_> =

@@ -27,19 +27,19 @@ pub struct Daemon {
     pub trusted: TrustedKeys,
     pub work: WorkPort,
     hello: Hello,
-    membership: membership::Core,
+    membership: membership::MembershipCore,
     timer: Timer,
     sequence: u64,
-    registry: registry::Core,
-    status: status::Core,
+    registry: registry::RegistryCore,
+    status: status::StatusCore,
     links: BTreeMap<LinkId, Socket>,
-    trust: trust::Core,
+    trust: trust::TrustCore,
 }
 
 /// Returns this machine's trust as it is on disk.
-pub fn stored_trust(room: &mut Room) -> trust::Core {
+pub fn stored_trust(room: &mut Room) -> trust::TrustCore {
     let own = KEYS[room.here].0.verifying_key();
-    let mut trust = trust::Core::new(own, trust::Policy::default(), room.machine().ledger.state.clone());
+    let mut trust = trust::TrustCore::new(own, trust::Policy::default(), room.machine().ledger.state.clone());
     trust.compute_trusted(room.date());
     trust
 }
@@ -69,11 +69,11 @@ impl Daemon {
         Self {
             pid,
             work: WorkPort::new(room, trusted.clone()),
-            membership: membership::Core::new(settings, room.now, room.dice.fork()),
+            membership: membership::MembershipCore::new(settings, room.now, room.dice.fork()),
             timer: Timer::default(),
             sequence: 0,
-            registry: registry::Core::new(hello.versions, OwnState { jobs, ..OwnState::default() }),
-            status: status::Core::new(own, hello.boot),
+            registry: registry::RegistryCore::new(hello.versions, OwnState { jobs, ..OwnState::default() }),
+            status: status::StatusCore::new(own, hello.boot),
             links: BTreeMap::new(),
             hello,
             trusted,

@@ -45,7 +45,7 @@ const COMMAND: &str = "cargo run --release -p flotilla-actors --example historie
 const USAGE: &str = "[--count N] [--first SEED] [--mode safety|liveness] [--replay SEED]";
 /// The seeds that `cargo test` tries.
 const DEFAULT_COUNT: u64 = 2000;
-const MOST_SHOWN: usize = 20;
+const MAX_SHOWN: usize = 20;
 
 struct Options {
     first: u64,
@@ -119,7 +119,7 @@ impl Findings {
             }
             println!("{count:>12}  {what}");
         }
-        self.violations.iter().take(MOST_SHOWN).for_each(|violation| println!("{violation}"));
+        self.violations.iter().take(MAX_SHOWN).for_each(|violation| println!("{violation}"));
     }
 }
 

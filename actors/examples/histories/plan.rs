@@ -15,12 +15,12 @@ pub type Micros = u64;
 pub const MILLI: Micros = 1000;
 pub const SECOND: Micros = 1000 * MILLI;
 
-const MOST_MACHINES: usize = 7;
+const MAX_MACHINES: usize = 7;
 /// The machine that all others approve, and that can run every test.
 pub const ANCHOR: usize = 0;
 
 /// The key of each machine.
-pub static KEYS: LazyLock<[(SigningKey, Fingerprint); MOST_MACHINES]> = LazyLock::new(|| {
+pub static KEYS: LazyLock<[(SigningKey, Fingerprint); MAX_MACHINES]> = LazyLock::new(|| {
     std::array::from_fn(|machine| {
         let key = SigningKey::from_bytes(&[machine as u8; 32]);
         let fingerprint = Fingerprint::of(&key.verifying_key());
@@ -37,7 +37,7 @@ pub fn address(machine: usize, port: u16) -> SocketAddr {
 }
 
 pub fn machine_at(to: SocketAddr) -> usize {
-    (0..MOST_MACHINES).find(|&machine| address(machine, to.port()) == to).expect("an address in the room")
+    (0..MAX_MACHINES).find(|&machine| address(machine, to.port()) == to).expect("an address in the room")
 }
 
 pub fn pick<T: Copy>(dice: &mut Rng, all: &[T]) -> T {
@@ -297,7 +297,7 @@ impl Plan {
 /// Machines that do not approve each other trust each other through the anchor. Nobody approves a stranger.
 fn machines(dice: &mut Rng) -> Vec<MachinePlan> {
     // Only a large room leaves peers in reserve, but it costs ten small ones.
-    let count = if one_in(dice, 40) { MOST_MACHINES } else { pick(dice, &[2, 3, 3, 3, 4]) };
+    let count = if one_in(dice, 40) { MAX_MACHINES } else { pick(dice, &[2, 3, 3, 3, 4]) };
     let known = count - usize::from(count > 3 && one_in(dice, 3));
     let machine = |own| MachinePlan {
         slots: dice.u16(1..=4),

@@ -37,7 +37,7 @@ const LIMITS: PeerLimits = PeerLimits { output_cap: 1 << 20, timeout: Duration::
 const BLOBS: usize = 10;
 
 struct Proxy {
-    core: proxy::Core,
+    core: proxy::ProxyCore,
     peer: usize,
     target: Target,
     socket: Socket,
@@ -48,9 +48,9 @@ struct Proxy {
 pub struct Runner {
     pub pid: Pid,
     run: usize,
-    scheduler: scheduler::Core,
-    aggregator: aggregator::Core,
-    peers: peers::Core,
+    scheduler: scheduler::SchedulerCore,
+    aggregator: aggregator::AggregatorCore,
+    peers: peers::PeersCore,
     proxies: BTreeMap<ExecutorId, Proxy>,
     pool: Pool,
     /// The daemon that ran when the run began.
@@ -100,15 +100,15 @@ impl Runner {
         let mut runner = Self {
             pid: room.pid,
             run,
-            scheduler: scheduler::Core::new(plan.confirm, Box::new(NoHistory))
+            scheduler: scheduler::SchedulerCore::new(plan.confirm, Box::new(NoHistory))
                 .with_reruns(Reruns { count: Some(plan.reruns), most_tests: 5, ..Reruns::default() })
                 .with_limit(FailureLimit {
                     failures: plan.failure_limit,
                     flaky_counts: plan.flaky_fails,
                     local_jobs,
                 }),
-            aggregator: aggregator::Core::new(policy, room.now),
-            peers: peers::Core::new(slots == 0, INFRA_WAIT),
+            aggregator: aggregator::AggregatorCore::new(policy, room.now),
+            peers: peers::PeersCore::new(slots == 0, INFRA_WAIT),
             proxies: BTreeMap::new(),
             pool: Pool::new(None, slots),
             daemon: daemon.map(|daemon| daemon.pid),
@@ -294,7 +294,7 @@ impl Runner {
         let keys = target.key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
         let socket =
             room.dial(executor.0.into(), address, Admission::TrustedKeys(keys), Hello::of_this_build(0));
-        let core = proxy::Core::new(BLOBS, false, WORK_PORT, LIMITS);
+        let core = proxy::ProxyCore::new(BLOBS, false, WORK_PORT, LIMITS);
         self.proxies.insert(executor, Proxy { core, peer, target, socket, key: None });
     }
 

@@ -30,7 +30,7 @@ const SETTLING: Micros = 120 * SECOND;
 /// `work.drain`: shorter than the longest tests.
 const DRAIN: Micros = 6 * SECOND;
 /// More steps than this are a loop in which hardly any time passes.
-const MOST_STEPS: u64 = 2_000_000;
+const MAX_STEPS: u64 = 2_000_000;
 
 pub struct World {
     room: Room,
@@ -72,7 +72,7 @@ impl World {
     pub fn run(mut self) -> Tally {
         loop {
             let step = self.room.next_step();
-            assert!(self.room.steps < MOST_STEPS, "progress: {MOST_STEPS} steps without an end");
+            assert!(self.room.steps < MAX_STEPS, "progress: {MAX_STEPS} steps without an end");
             if self.trace {
                 self.show(&step);
             }

@@ -32,10 +32,10 @@ pub enum Output {
 pub struct Node {
     pub name: Fingerprint,
     pub key: SigningKey,
-    membership: membership::Core,
-    pub registry: registry::Core,
-    pub trust: trust::Core,
-    status: status::Core,
+    membership: membership::MembershipCore,
+    pub registry: registry::RegistryCore,
+    pub trust: trust::TrustCore,
+    status: status::StatusCore,
     published: SignedStatement,
     sequence: u64,
     inputs: VecDeque<Input>,
@@ -59,16 +59,16 @@ impl Node {
             capacity: UdpSettings::default().capacity,
         };
         let own = OwnState { jobs: 4, serial: published.content().serial, pairing: false };
-        let mut trust = trust::Core::new(key.verifying_key(), policy, state);
+        let mut trust = trust::TrustCore::new(key.verifying_key(), policy, state);
         trust.compute_trusted(published.content().issued);
         let count = Input::Registry(registry::Input::TrustedCount(trust.trusted().count()));
         Self {
             name,
             key,
-            membership: membership::Core::new(settings, now, fastrand::Rng::with_seed(seed)),
-            registry: registry::Core::new(SUPPORTED_VERSIONS, own).seeded(seed),
+            membership: membership::MembershipCore::new(settings, now, fastrand::Rng::with_seed(seed)),
+            registry: registry::RegistryCore::new(SUPPORTED_VERSIONS, own).seeded(seed),
             trust,
-            status: status::Core::new(name, None),
+            status: status::StatusCore::new(name, None),
             inputs: [count, order(TrustOrder::Own(published.bytes().to_vec().into()))].into(),
             published,
             sequence: 0,

@@ -21,10 +21,10 @@ use tonic::transport::Channel;
 
 use crate::error::{REQUEST_TIMEOUT, RemoteError, check, patiently};
 use crate::hashing::{CheckedFile, outdated};
-use crate::server::{MOST_ANSWER, Server, uuid};
+use crate::server::{MAX_ANSWER, Server, uuid};
 
 /// The maximum number of digests in one question: 4 MiB hold 25,000 of the longest.
-const MOST_ASKED: usize = 10_000;
+const MAX_ASKED: usize = 10_000;
 /// The number of requests that are under way at a time.
 const AT_ONCE: usize = 4;
 /// The bytes that each entry of a batch needs besides its content.
@@ -110,7 +110,7 @@ impl<'a> Pieces<'a> {
 
 impl Server {
     fn storage(&self) -> ContentAddressableStorageClient<Channel> {
-        ContentAddressableStorageClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER)
+        ContentAddressableStorageClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
     /// Returns the name of a blob for ByteStream. `between` comes after the instance.
@@ -163,7 +163,7 @@ impl Server {
                 .missing_blob_digests)
         };
         let answers =
-            stream::iter(all.chunks(MOST_ASKED)).map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
+            stream::iter(all.chunks(MAX_ASKED)).map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
         let missing: Vec<Digest> = answers.buffer_unordered(AT_ONCE).try_concat().await?;
         let missing: HashSet<&str> = missing.iter().map(|digest| digest.hash.as_str()).collect();
         let lacking = blobs.0.iter().filter(|(hash, _)| missing.contains(hash.as_str()));
@@ -301,7 +301,7 @@ impl Server {
 
     async fn read(&self, digest: &Digest) -> Result<Vec<u8>, RemoteError> {
         let request = ReadRequest { resource_name: self.resource("", digest), read_offset: 0, read_limit: 0 };
-        let mut client = ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER);
+        let mut client = ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
         let mut pieces = client.read(self.request(request)).await?.into_inner();
         let mut bytes = Vec::new();
         while let Some(piece) = pieces.message().await? {

@@ -19,7 +19,7 @@ use crate::error::RemoteError;
 /// The cache has a line for each file: its own digest, a space, and the server's hash.
 const MAGIC: sealed::Magic = *b"FLHASH\0\x01";
 /// The cache starts again with the current files when it has this many entries besides them.
-const MOST_OTHERS: usize = 200_000;
+const MAX_OTHERS: usize = 200_000;
 
 /// A digest function that this client has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl HashFunction {
         });
         let hashed: Vec<_> = hashed.collect::<Result<_, SendError>>().map_err(outdated)?;
         if let Some(path) = path.filter(|_| hashed.iter().any(|(.., is_new)| *is_new)) {
-            let keeps = known.len() < MOST_OTHERS + files.len();
+            let keeps = known.len() < MAX_OTHERS + files.len();
             let old = known.iter().filter(|_| keeps).map(|(own, hash)| format!("{own} {hash}\n"));
             let new = hashed.iter().filter(|(.., is_new)| *is_new || !keeps);
             let new = new.map(|(own, digest, _)| format!("{own} {}\n", digest.hash));

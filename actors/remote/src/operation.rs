@@ -15,10 +15,10 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 
 use crate::error::{Backoff, REQUEST_TIMEOUT, RemoteError, check, patiently};
-use crate::server::{MOST_ANSWER, Server};
+use crate::server::{MAX_ANSWER, Server};
 
 /// How often an action is executed again because the server has forgotten its operation.
-const MOST_FORGOTTEN: u32 = 3;
+const MAX_FORGOTTEN: u32 = 3;
 /// A stream that lasted this long was working: proxies end idle ones.
 const WORKING: Duration = Duration::from_secs(10);
 /// The maximum time for a cancellation.
@@ -54,7 +54,7 @@ impl Server {
                 backoff = Backoff::default();
             }
             match error {
-                RemoteError::Missing(_) if forgotten < MOST_FORGOTTEN && watch.name.take().is_some() => {
+                RemoteError::Missing(_) if forgotten < MAX_FORGOTTEN && watch.name.take().is_some() => {
                     forgotten += 1;
                 }
                 error => backoff.after(error).await?,
@@ -69,7 +69,7 @@ impl Server {
         watch: &Watch<'_>,
         backoff: &mut Backoff,
     ) -> Result<Option<operation::Result>, RemoteError> {
-        let mut client = ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER);
+        let mut client = ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
         let name = watch.name.borrow().clone();
         let stream = match name {
             Some(name) => client.wait_execution(self.request(WaitExecutionRequest { name })).await,
@@ -111,7 +111,7 @@ impl Server {
                 ..GetActionResultRequest::default()
             };
             let mut client =
-                ActionCacheClient::new(self.channel.clone()).max_decoding_message_size(MOST_ANSWER);
+                ActionCacheClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
             Ok(client.get_action_result(self.request(request)).await?.into_inner())
         };
         match patiently(REQUEST_TIMEOUT, ask).await {

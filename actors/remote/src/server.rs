@@ -24,9 +24,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time between two pings. Servers built on grpc-go hang up on clients that ping more often than every five minutes.
 const KEEP_ALIVE: Duration = Duration::from_secs(310);
 /// The maximum size of a batch in bytes, whatever the server says: gRPC's usual limit of 4 MiB, less a margin.
-const MOST_BATCH: usize = 3 << 20;
+const MAX_BATCH: usize = 3 << 20;
 /// The maximum size of an answer in bytes.
-pub const MOST_ANSWER: usize = 64 << 20;
+pub const MAX_ANSWER: usize = 64 << 20;
 
 /// A server that can execute actions.
 pub struct Server {
@@ -52,7 +52,7 @@ impl Server {
             channel,
             instance: settings.instance.clone(),
             function: HashFunction(digest_function::Value::Sha256),
-            batch: MOST_BATCH,
+            batch: MAX_BATCH,
             compresses_streams: false,
             compresses_batches: false,
             metadata,
@@ -95,7 +95,7 @@ impl Server {
             format!("its digest function is {name}; runner has BLAKE3, SHA256, SHA384 and SHA512")
         })?;
         if let Ok(most @ 1..) = usize::try_from(cache.max_batch_total_size_bytes) {
-            self.batch = most.min(MOST_BATCH);
+            self.batch = most.min(MAX_BATCH);
         }
         let zstd = i32::from(compressor::Value::Zstd);
         self.compresses_streams = cache.supported_compressors.contains(&zstd);

@@ -11,7 +11,7 @@ use super::workspace::{FoundWorkspace, remove_tree};
 use crate::kit::DiskSpace;
 
 /// The maximum number of workspaces kept, however small they are.
-const MOST_WORKSPACES: usize = 32;
+const MAX_WORKSPACES: usize = 32;
 
 /// What a peer keeps of the inputs that no job uses. The store has its own limit of size.
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +38,7 @@ impl Retention {
             } else if count > 0 && with_it > self.workspace_limit {
                 Some("workspaces take too much space (work.workspace-limit)")
             } else {
-                (count >= MOST_WORKSPACES).then_some("there are too many workspaces")
+                (count >= MAX_WORKSPACES).then_some("there are too many workspaces")
             };
             if !why.is_some_and(|why| remove(&found, why)) {
                 count = count + 1;
@@ -156,7 +156,7 @@ mod tests {
             retention.clean(work, None);
             closed.iter().filter(|dir| dir.exists()).cloned().collect::<Vec<_>>()
         };
-        assert_eq!(left(ALL), closed[..MOST_WORKSPACES]);
+        assert_eq!(left(ALL), closed[..MAX_WORKSPACES]);
         assert_eq!(left(Retention { workspace_age: 19 * HOUR / 2, ..ALL }), closed[..10]);
         assert_eq!(left(Retention { workspace_limit: 399, ..ALL }), closed[..3]);
         assert_eq!(left(Retention { workspace_limit: 1, ..ALL }), closed[..1]);

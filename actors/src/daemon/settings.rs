@@ -12,7 +12,7 @@ use flotilla_messages::wire::{SUPPORTED_VERSIONS, Versions};
 use crate::daemon::work::WorkSettings;
 use crate::net::discovery::Network;
 use crate::net::link::{Quotas, Timing};
-use crate::trust::{MOST_TRUSTED, Policy};
+use crate::trust::{MAX_TRUSTED, Policy};
 
 /// The number of machines that discovery remembers by default, beyond those that can be trusted.
 const ROOM_FOR_STRANGERS: usize = 2000;
@@ -85,7 +85,7 @@ impl Default for UdpSettings {
         Self {
             network: Network::default(),
             static_peers: Vec::new(),
-            capacity: MOST_TRUSTED + ROOM_FOR_STRANGERS,
+            capacity: MAX_TRUSTED + ROOM_FOR_STRANGERS,
         }
     }
 }

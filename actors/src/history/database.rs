@@ -35,7 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 #[cfg(test)]
 const PATIENCE: Duration = Duration::from_millis(100);
 /// The maximum number of damaged files to keep beside a good one.
-const MOST_DAMAGED: u32 = 9;
+const MAX_DAMAGED: u32 = 9;
 
 /// Why a database cannot be used now. The message reads well after "the history is not kept: ".
 #[derive(Debug, thiserror::Error)]
@@ -315,11 +315,11 @@ pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>,
     if is_whole(path, schema) {
         return Ok(None);
     }
-    let aside = (1..MOST_DAMAGED).map(|number| with(path, &format!(".damaged-{number}")));
+    let aside = (1..MAX_DAMAGED).map(|number| with(path, &format!(".damaged-{number}")));
     let aside = aside
         .into_iter()
         .find(|aside| !aside.exists())
-        .unwrap_or_else(|| with(path, &format!(".damaged-{MOST_DAMAGED}")));
+        .unwrap_or_else(|| with(path, &format!(".damaged-{MAX_DAMAGED}")));
     fs::rename(path, &aside).map_err(io(path))?;
     // These files belong to the damaged one and would damage the next one. They may not exist.
     let _ = fs::rename(with(path, "-wal"), with(&aside, "-wal"));

@@ -1,15 +1,15 @@
 //! A running mean of durations.
 
 /// The maximum number of samples in a mean, so that it follows changes of a test (V8's perfdata.py, MAX_SAMPLES).
-pub const MOST_SAMPLES: u32 = 100;
+pub const MAX_SAMPLES: u32 = 100;
 
-/// The mean duration of a test: the mean of all its runs or, after [`MOST_SAMPLES`] of them, one in which each new run
+/// The mean duration of a test: the mean of all its runs or, after [`MAX_SAMPLES`] of them, one in which each new run
 /// weighs a hundredth.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Mean {
     /// Milliseconds. Always finite and not negative, whatever was read from a file.
     millis: f32,
-    /// The number of runs in the mean, at most [`MOST_SAMPLES`]; 0 if nothing is known.
+    /// The number of runs in the mean, at most [`MAX_SAMPLES`]; 0 if nothing is known.
     samples: u32,
 }
 
@@ -20,14 +20,14 @@ impl Mean {
         if !sane {
             return Self::default();
         }
-        let samples = u32::try_from(samples).unwrap_or(MOST_SAMPLES).min(MOST_SAMPLES);
+        let samples = u32::try_from(samples).unwrap_or(MAX_SAMPLES).min(MAX_SAMPLES);
         Self { millis: millis as f32, samples }
     }
 
     /// Returns the mean after one more run of this many milliseconds.
     #[must_use]
     pub fn with(self, millis: u32) -> Self {
-        let samples = (self.samples + 1).min(MOST_SAMPLES);
+        let samples = (self.samples + 1).min(MAX_SAMPLES);
         // Rounding must not make it negative.
         let mean = (self.millis + (millis as f32 - self.millis) / samples as f32).max(0.0);
         Self { millis: mean, samples }
@@ -75,7 +75,7 @@ mod tests {
         #[test]
         fn no_numbers_in_a_file_make_nonsense(millis in any::<f64>(), samples in any::<i64>()) {
             let mean = Mean::of(millis, samples).with(10);
-            prop_assert!(mean.millis().unwrap().is_finite() && mean.samples() <= MOST_SAMPLES);
+            prop_assert!(mean.millis().unwrap().is_finite() && mean.samples() <= MAX_SAMPLES);
         }
     }
 

@@ -12,7 +12,7 @@ const OF_ONE_SOURCE: (u32, Duration) = (5, Duration::from_secs(600));
 /// Log lines about all sources: at most 1,440 a day after the first ones.
 const OF_ALL_SOURCES: (u32, Duration) = (30, Duration::from_secs(60));
 /// Maximum number of sources that are remembered.
-const MOST_SOURCES: usize = 256;
+const MAX_SOURCES: usize = 256;
 
 /// A limit that lets a few events through at once and then one per interval, and counts those that it holds back.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl<S: Ord> StrangerLog<S> {
     /// Decides on one line about this source; `None` if it must be left out. Otherwise returns the text to append to the
     /// line: the number of lines left out before it, if any.
     pub fn pass(&mut self, now: Instant, source: S) -> Option<String> {
-        if self.sources.len() >= MOST_SOURCES && !self.sources.contains_key(&source) {
+        if self.sources.len() >= MAX_SOURCES && !self.sources.contains_key(&source) {
             self.sources.clear();
         }
         let of_source = self.sources.entry(source).or_insert_with(|| RateLimit::new(OF_ONE_SOURCE));
@@ -125,7 +125,7 @@ mod tests {
             24,
             "any sources"
         );
-        assert!(log.sources.len() <= MOST_SOURCES);
+        assert!(log.sources.len() <= MAX_SOURCES);
         let day = (1..=86_400).map(|second| start + Duration::from_secs(second));
         let lines = day.enumerate().filter(|(source, now)| log.pass(*now, *source).is_some()).count();
         assert!((1_400..=1_440).contains(&lines), "{lines} lines in a day");

@@ -28,7 +28,7 @@ use crate::trust::identity::Identity;
 /// The maximum time for a connection and its handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of the file in bytes.
-const MOST_BYTES: u64 = 64 << 10;
+const MAX_BYTES: u64 = 64 << 10;
 
 /// The file that tells a pilot where its runner is.
 #[derive(Deserialize, Serialize)]
@@ -126,7 +126,7 @@ impl PilotFile {
         // TOML's own message would quote the token.
         let invalid = || io::Error::other("it is not the file of a pilot");
         let Self { addresses, runner, token } =
-            toml::from_str(&io::read_to_string(file.take(MOST_BYTES))?).map_err(|_| invalid())?;
+            toml::from_str(&io::read_to_string(file.take(MAX_BYTES))?).map_err(|_| invalid())?;
         let token = Identity::from_pem(token.as_bytes()).ok_or_else(invalid)?;
         Ok((addresses, tls(&token, runner.parse().map_err(|_| invalid())?)?))
     }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::Handover;
-use flotilla_messages::statement::{LIFETIME, MOST_APPROVALS, Revocation, SKEW, SignedStatement, Statement};
+use flotilla_messages::statement::{LIFETIME, MAX_APPROVALS, Revocation, SKEW, SignedStatement, Statement};
 
 use super::closure::Closure;
 use super::effect::{Effect, TrustRecord};
@@ -22,10 +22,10 @@ pub const RENEWAL: u64 = 24 * 60 * 60;
 
 /// Maximum number of keys that are trusted at a time; the nearest ones come first. Bounds what one careless or hostile
 /// peer can make every other machine remember.
-pub const MOST_TRUSTED: usize = 10_000;
+pub const MAX_TRUSTED: usize = 10_000;
 
 /// Maximum number of statements kept of untrusted keys that trust this machine. They are kept in memory only.
-pub const MOST_STRANGERS: usize = 64;
+pub const MAX_STRANGERS: usize = 64;
 
 /// Minimum time in seconds between two statements issued in answer to a foreign use of this machine's key: two machines
 /// with one key must not outbid each other all day.
@@ -49,7 +49,7 @@ pub struct State {
 /// An input of the core.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Time has passed. Due at the start and whenever [`Core::deadline`] is reached.
+    /// Time has passed. Due at the start and whenever [`TrustCore::deadline`] is reached.
     Tick,
     /// A user of this machine approves this key, even if it is barred.
     Approve(VerifyingKey),
@@ -93,7 +93,7 @@ pub enum Input {
 
 /// The state machine of one machine's trust.
 #[derive(Debug)]
-pub struct Core {
+pub struct TrustCore {
     pub(super) own: VerifyingKey,
     pub(super) own_fingerprint: Fingerprint,
     pub(super) policy: Policy,
@@ -123,7 +123,7 @@ pub struct Core {
     pub(super) settled: Option<Range<u64>>,
 }
 
-impl Core {
+impl TrustCore {
     /// Creates the core of the machine with this key. No key is trusted before the first [`Input::Tick`] or
     /// [`compute_trusted`](Self::compute_trusted).
     pub fn new(own: VerifyingKey, policy: Policy, state: State) -> Self {
@@ -287,7 +287,7 @@ impl Core {
             return Err(Refusal::Withdrawn { key: name, how });
         }
         if !self.approvals.contains_key(&name) {
-            if self.approvals.len() >= MOST_APPROVALS {
+            if self.approvals.len() >= MAX_APPROVALS {
                 return Err(Refusal::TooManyApprovals);
             }
             self.approvals.insert(name, key);
@@ -382,7 +382,7 @@ impl Core {
         if !statement.approves(&self.own_fingerprint) {
             return Err(Refusal::Stranger(issuer));
         }
-        if self.strangers.len() >= MOST_STRANGERS {
+        if self.strangers.len() >= MAX_STRANGERS {
             let ends =
                 |(key, statement): (&Fingerprint, &SignedStatement)| (statement.content().expires, *key);
             if let Some((_, first)) = self.strangers.iter().map(ends).min() {
@@ -505,7 +505,7 @@ impl Core {
             |issuer| self.approved_by(now, issuer),
             |key| self.stands_for(key),
             depth,
-            MOST_TRUSTED,
+            MAX_TRUSTED,
         )
     }
 
@@ -545,8 +545,8 @@ impl Core {
 
     fn keep(&mut self, statement: SignedStatement, effects: &mut Vec<Effect>) {
         let issuer = statement.issuer();
-        if self.statements.len() >= MOST_TRUSTED && !self.statements.contains_key(&issuer) {
-            // At most MOST_TRUSTED keys are trusted, and the issuer is one of them. So one of the kept statements is of
+        if self.statements.len() >= MAX_TRUSTED && !self.statements.contains_key(&issuer) {
+            // At most MAX_TRUSTED keys are trusted, and the issuer is one of them. So one of the kept statements is of
             // an untrusted key.
             let gone = self.statements.iter().filter(|(key, _)| !self.trusted.contains(key));
             if let Some((_, first)) = gone.map(|(key, kept)| (kept.content().expires, *key)).min() {

@@ -4,7 +4,7 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
 
-use super::core::{Core, Input};
+use super::core::{Input, TrustCore};
 use super::effect::{Effect, TrustRecord};
 use super::policy::Policy;
 use crate::trust::identity::{Contents, Home, HomeError, Identity};
@@ -14,7 +14,7 @@ use crate::trust::identity::{Contents, Home, HomeError, Identity};
 pub struct Ledger {
     home: Home,
     identity: Identity,
-    core: Core,
+    core: TrustCore,
     /// This machine's statement as it is on disk.
     published: Option<SignedStatement>,
     /// Records that could not be written to disk, in order; at most one for each file.
@@ -47,13 +47,13 @@ impl Ledger {
         let own = identity.fingerprint();
         let own_ones = state.statements.iter().filter(|statement| statement.issuer() == own);
         let published = own_ones.max_by_key(|statement| statement.content().serial).cloned();
-        let mut core = Core::new(identity.public_key(), policy, state);
+        let mut core = TrustCore::new(identity.public_key(), policy, state);
         core.compute_trusted(now);
         Ok((Self { home: home.clone(), identity, core, published, unsaved: Vec::new() }, warnings))
     }
 
     /// Returns the core, which knows which keys are trusted, and why others are not.
-    pub fn core(&self) -> &Core {
+    pub fn core(&self) -> &TrustCore {
         &self.core
     }
 

@@ -52,7 +52,7 @@ mod store;
 mod successors;
 mod trusted_keys;
 
-pub use core::{Core, Input, MOST_STRANGERS, MOST_TRUSTED, RENEWAL, State};
+pub use core::{Input, MAX_STRANGERS, MAX_TRUSTED, RENEWAL, State, TrustCore};
 pub use effect::{Effect, TrustRecord};
 pub use ledger::{Handled, Ledger};
 pub use news::Hearsay;

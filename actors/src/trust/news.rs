@@ -3,7 +3,7 @@
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
 
-use super::core::Core;
+use super::core::TrustCore;
 
 /// What is known of a peer without a link, apart from statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Hearsay {
     pub has_accepted: bool,
 }
 
-impl Core {
+impl TrustCore {
     /// Whether exactly this statement is kept, so that it need not be verified again.
     pub fn holds(&self, bytes: &[u8]) -> bool {
         let held = SignedStatement::claimed_issuer(bytes).and_then(|issuer| self.held(&issuer));

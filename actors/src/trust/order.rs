@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use actix::Message;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::status::{MOST_ISSUERS, Serial};
+use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use serde_bytes::ByteBuf;
 
-use super::core::Core;
+use super::core::TrustCore;
 use super::effect::Effect;
 use super::obstacle::Obstacle;
 
@@ -39,7 +39,7 @@ pub enum TrustOrder {
     Introduce {
         /// The key of the receiver.
         to: Fingerprint,
-        /// The issuers with their serials, divided into messages of at most [`MOST_ISSUERS`].
+        /// The issuers with their serials, divided into messages of at most [`MAX_ISSUERS`].
         serials: Vec<Vec<Serial>>,
     },
     /// Request this issuer's statement.
@@ -60,7 +60,7 @@ pub enum TrustOrder {
 
 impl TrustOrder {
     /// Returns the order for an effect of this core, if links alone carry it out.
-    pub fn of(effect: &Effect, core: &Core) -> Option<Self> {
+    pub fn of(effect: &Effect, core: &TrustCore) -> Option<Self> {
         Some(match effect {
             Effect::Close { key, reason } => Self::Close { key: *key, reason: reason.clone() },
             Effect::Push { to, statement } => {
@@ -71,7 +71,7 @@ impl TrustOrder {
                     core.serials().map(|(issuer, serial)| Serial { issuer, serial }).collect();
                 Self::Introduce {
                     to: *to,
-                    serials: all.chunks(MOST_ISSUERS).map(<[Serial]>::to_vec).collect(),
+                    serials: all.chunks(MAX_ISSUERS).map(<[Serial]>::to_vec).collect(),
                 }
             }
             Effect::Fetch { issuer, from } => Self::Ask { issuer: *issuer, from: *from },

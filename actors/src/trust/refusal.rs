@@ -1,7 +1,7 @@
 //! Why an input of the trust core was not accepted.
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::statement::{MOST_APPROVALS, StatementError};
+use flotilla_messages::statement::{MAX_APPROVALS, StatementError};
 
 use super::obstacle::Obstacle;
 
@@ -17,7 +17,7 @@ pub enum Refusal {
     #[error("{0} is a weak key: anyone can forge its signatures")]
     WeakKey(Fingerprint),
     /// This machine's statement has no room for another approval.
-    #[error("{MOST_APPROVALS} keys are already approved here; approve a machine that approves the others")]
+    #[error("{MAX_APPROVALS} keys are already approved here; approve a machine that approves the others")]
     TooManyApprovals,
     /// The issuer is not trusted, and its statement does not approve this machine.
     #[error("{0} is not trusted; its statement is ignored")]

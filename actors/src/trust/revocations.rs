@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::statement::{MOST_REVOCATIONS, Revocation, SignedStatement};
+use flotilla_messages::statement::{MAX_REVOCATIONS, Revocation, SignedStatement};
 
-use super::core::{Core, MOST_TRUSTED};
+use super::core::{MAX_TRUSTED, TrustCore};
 use super::obstacle::Revoked;
 
-impl Core {
+impl TrustCore {
     /// Returns the revocations that this machine has published last, under its key or a former one, and that still hold.
     pub(super) fn published_revocations(&self) -> Vec<Revocation> {
         let former = self.lineage.iter().rev().find_map(|handover| self.held(&handover.old()));
@@ -24,7 +24,7 @@ impl Core {
         if self.revocations.iter().any(|known| known.key == key) {
             return;
         }
-        if self.revocations.len() == MOST_REVOCATIONS {
+        if self.revocations.len() == MAX_REVOCATIONS {
             self.revocations.remove(0);
         }
         self.revocations.push(Revocation { key, time });
@@ -40,7 +40,7 @@ impl Core {
                 revoked.entry(key).or_insert(Revoked { by, time });
             }
             // Each of these keys is listed as a peer, and a trusted key can make them up.
-            if revoked.len() >= MOST_TRUSTED {
+            if revoked.len() >= MAX_TRUSTED {
                 break;
             }
         }

@@ -1,14 +1,14 @@
 //! Bounds the size of all kept statements together: the most keys, each with the most approvals, would take 330 MB.
 
 use super::closure::MEAN_APPROVALS;
-use super::core::{Core, MOST_TRUSTED};
+use super::core::{MAX_TRUSTED, TrustCore};
 use super::effect::{Effect, TrustRecord};
 
-impl Core {
+impl TrustCore {
     /// Returns how many approvals must go for the kept statements to fit.
     pub(super) fn excess_approvals(&self) -> usize {
         let kept: usize = self.statements.values().map(|kept| kept.content().approvals.len()).sum();
-        (kept + 1).saturating_sub(MOST_TRUSTED * MEAN_APPROVALS)
+        (kept + 1).saturating_sub(MAX_TRUSTED * MEAN_APPROVALS)
     }
 
     /// Drops statements that do not count, the largest first, until this many approvals are gone. The search for

@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::{Handover, MOST_HANDOVERS};
+use flotilla_messages::handover::{Handover, MAX_HANDOVERS};
 
-use super::core::Core;
+use super::core::TrustCore;
 use super::effect::{Effect, TrustRecord};
 use super::obstacle::Obstacle;
 
 /// The distance of a key that no approval leads to.
 const UNRELATED: u32 = u32::MAX;
 
-impl Core {
+impl TrustCore {
     /// Whether a handover between these keys would be kept if `from` sent it: if not, it need not be verified.
     pub fn wants_handover(&self, from: Fingerprint, [old, new]: [Fingerprint; 2]) -> bool {
         self.successors.is_news(old, new)
@@ -26,7 +26,7 @@ impl Core {
 
     /// Returns the known handovers, for trusted peers.
     pub fn handovers(&self) -> impl Iterator<Item = &Handover> {
-        self.successors.all().take(MOST_HANDOVERS)
+        self.successors.all().take(MAX_HANDOVERS)
     }
 
     /// Returns the handovers that lead to this machine's key, the oldest first.

@@ -5,13 +5,13 @@ use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::LIFETIME;
 use proptest::prelude::*;
 
-use super::core::{Core, Input};
+use super::core::{Input, TrustCore};
 use super::effect::{Effect, TrustRecord};
 use super::obstacle::Obstacle;
 use super::policy::Policy;
 use super::refusal::Refusal;
 use super::simulation::{Host, NOW, name, refusals, says, secret};
-use super::successors::MOST_REPLACED;
+use super::successors::MAX_REPLACED;
 
 fn relayed(from: u8, old: u8, new: u8) -> Input {
     Input::Handover { from: name(from), handover: Handover::sign(&secret(old), &secret(new)) }
@@ -86,7 +86,7 @@ fn a_dispute_about_any_former_key_is_a_warning() {
     let sign = |old, new| Handover::sign(&secret(old), &secret(new));
     state.lineage = vec![sign(4, 5), sign(5, 0)];
     state.handovers = vec![sign(4, 7)];
-    let core = Core::new(secret(0).verifying_key(), Policy::default(), state);
+    let core = TrustCore::new(secret(0).verifying_key(), Policy::default(), state);
     assert!(core.takeover_warning().unwrap().contains(&name(4).short()));
 }
 
@@ -115,7 +115,7 @@ fn a_machine_never_trusts_a_successor_of_its_own_key_and_warns_of_it() {
 fn made_up_handovers_do_not_crowd_out_a_real_one() {
     let mut host = Host::with_chain();
     let last = secret(7);
-    for number in 0..=MOST_REPLACED {
+    for number in 0..=MAX_REPLACED {
         let mut seed = [99; 32];
         seed[..2].copy_from_slice(&(number as u16).to_be_bytes());
         let handover = Handover::sign(&SigningKey::from_bytes(&seed), &last);
@@ -125,7 +125,7 @@ fn made_up_handovers_do_not_crowd_out_a_real_one() {
     let effects = rotate(&mut host, 3, 4);
     assert!(matches!(&effects[0], Effect::Store(TrustRecord::Handovers(_, none)) if none.is_empty()));
     assert_eq!(host.hear(NOW, relayed(1, 5, 6)), []);
-    assert_eq!((host.trusted(), host.state().handovers.len()), (vec![1, 2, 4], MOST_REPLACED));
+    assert_eq!((host.trusted(), host.state().handovers.len()), (vec![1, 2, 4], MAX_REPLACED));
 }
 
 proptest! {
@@ -150,7 +150,7 @@ proptest! {
         prop_assert_eq!(&trusted, &after(steps.iter().rev().collect()).trusted());
         let most = if steps.contains(&(2, 2)) { 1 } else { 2 };
         prop_assert!(trusted.len() <= most && steps.iter().all(|(old, _)| !trusted.contains(old)));
-        let mut restarted = Core::new(secret(0).verifying_key(), Policy::default(), host.state());
+        let mut restarted = TrustCore::new(secret(0).verifying_key(), Policy::default(), host.state());
         restarted.compute_trusted(NOW);
         prop_assert!(restarted.trusted().eq(host.core.trusted()));
     }

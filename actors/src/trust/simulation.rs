@@ -8,7 +8,7 @@ use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{LIFETIME, SKEW, SignedStatement, Statement, StatementError};
 use proptest::prelude::*;
 
-use super::core::{Core, Input, MOST_STRANGERS, RENEWAL, State};
+use super::core::{Input, MAX_STRANGERS, RENEWAL, State, TrustCore};
 use super::effect::{Effect, TrustRecord};
 use super::obstacle::Obstacle;
 use super::policy::Policy;
@@ -32,7 +32,7 @@ pub(super) fn says(n: u8, serial: u64, issued: u64, approvals: &[u8]) -> SignedS
 
 /// The core of key 0, with a disk that never fails.
 pub(super) struct Host {
-    pub(super) core: Core,
+    pub(super) core: TrustCore,
     policy: Policy,
     approvals: BTreeMap<Fingerprint, ed25519_dalek::VerifyingKey>,
     barred: BTreeSet<Fingerprint>,
@@ -45,7 +45,7 @@ pub(super) struct Host {
 
 impl Host {
     pub(super) fn new(policy: Policy) -> Self {
-        let core = Core::new(secret(0).verifying_key(), policy, State::default());
+        let core = TrustCore::new(secret(0).verifying_key(), policy, State::default());
         let mut host = Self {
             core,
             policy,
@@ -235,7 +235,7 @@ fn a_key_that_lost_trust_cannot_come_back_by_an_old_statement() {
     assert_eq!(refusals(&host.statement(NOW, says(2, 1, NOW, &[3]))).len(), 1);
     assert_eq!(host.trusted(), [1, 2]);
     // Nor can it after a restart.
-    let mut again = Core::new(secret(0).verifying_key(), host.policy, host.state());
+    let mut again = TrustCore::new(secret(0).verifying_key(), host.policy, host.state());
     let mut effects = Vec::new();
     again.handle(NOW, Input::Statement { from: None, statement: says(2, 1, NOW, &[3]) }, &mut effects);
     assert!(!again.trusts(&name(3)));
@@ -341,7 +341,7 @@ fn the_number_of_strangers_is_limited() {
     for n in 10..=200 {
         host.statement(NOW, says(n, 1, NOW, &[0]));
     }
-    assert_eq!(host.core.strangers.len(), MOST_STRANGERS);
+    assert_eq!(host.core.strangers.len(), MAX_STRANGERS);
     assert_eq!(host.statements.len(), 3);
 }
 
@@ -505,7 +505,7 @@ proptest! {
                     host.hear(now, Input::Policy(host.policy));
                 }
                 Step::Restart => {
-                    host.core = Core::new(secret(0).verifying_key(), host.policy, host.state());
+                    host.core = TrustCore::new(secret(0).verifying_key(), host.policy, host.state());
                     host.told.clear();
                     host.live.clear();
                     host.hear(now, Input::Tick);

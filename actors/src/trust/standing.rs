@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_messages::Fingerprint;
 
 use super::closure::Closure;
-use super::core::{Core, MOST_TRUSTED};
+use super::core::{MAX_TRUSTED, TrustCore};
 use super::obstacle::{Obstacle, Revoked};
 
 /// The state of trust between this machine and one peer, as far as statements show it.
@@ -38,7 +38,7 @@ pub(super) struct WholeGraph {
     stale: Vec<Fingerprint>,
 }
 
-impl Core {
+impl TrustCore {
     /// Returns the standing of every known key except this machine's own, in order of fingerprint.
     pub fn standings(&self, now: u64) -> Vec<Standing> {
         let mut keys: BTreeSet<Fingerprint> = self.approvals.keys().copied().collect();
@@ -110,7 +110,7 @@ impl Core {
             |key| approvers.get(key).map(Vec::as_slice),
             |key| (*key != self.own_fingerprint).then_some(*key),
             self.policy.limit(),
-            MOST_TRUSTED,
+            MAX_TRUSTED,
         )
     }
 

@@ -9,11 +9,11 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::key_of_bytes;
 use flotilla_messages::handover::{BadHandover, HANDOVER_SIZE, Handover};
 use flotilla_messages::port::local::Consequence;
-use flotilla_messages::port::status::{MOST_ISSUERS, Serial};
+use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
 use serde_bytes::ByteBuf;
 
-use super::core::{Input, MOST_TRUSTED};
+use super::core::{Input, MAX_TRUSTED};
 use super::effect::Effect;
 use super::ledger::{Handled, Ledger};
 use super::news::Hearsay;
@@ -152,7 +152,7 @@ pub enum TrustInput {
 #[rtype(result = "Vec<ByteBuf>")]
 pub struct GetStatements(pub Vec<Fingerprint>);
 
-/// Requests what [`Core::unconfirmed`](super::Core::unconfirmed) says about these peers.
+/// Requests what [`TrustCore::unconfirmed`](super::TrustCore::unconfirmed) says about these peers.
 #[derive(Message)]
 #[rtype(result = "Vec<(u32, Fingerprint)>")]
 pub struct GetUnconfirmed(pub Vec<Hearsay>);
@@ -334,7 +334,7 @@ impl TrustStore {
 
     /// Whether one more statement of this issuer is within its rate limit.
     fn in_pace(&mut self, issuer: Fingerprint) -> bool {
-        if self.pace.len() >= MOST_TRUSTED && !self.pace.contains_key(&issuer) {
+        if self.pace.len() >= MAX_TRUSTED && !self.pace.contains_key(&issuer) {
             self.pace.clear();
         }
         let pace = self.pace.entry(issuer).or_insert_with(|| RateLimit::in_a_row(STATEMENT_BURST));
@@ -494,7 +494,7 @@ impl Handler<GetStatements> for TrustStore {
     type Result = MessageResult<GetStatements>;
 
     fn handle(&mut self, GetStatements(issuers): GetStatements, _: &mut Self::Context) -> Self::Result {
-        let held = issuers.iter().take(MOST_ISSUERS).filter_map(|issuer| self.ledger.statement(issuer));
+        let held = issuers.iter().take(MAX_ISSUERS).filter_map(|issuer| self.ledger.statement(issuer));
         MessageResult(held.map(|statement| ByteBuf::from(statement.bytes())).collect())
     }
 }

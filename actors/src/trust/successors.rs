@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::iter::successors;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::{Handover, MOST_HANDOVERS};
+use flotilla_messages::handover::{Handover, MAX_HANDOVERS};
 
 /// The maximum number of replaced keys that are remembered; their handovers fit into one message.
-pub const MOST_REPLACED: usize = MOST_HANDOVERS / 2;
+pub const MAX_REPLACED: usize = MAX_HANDOVERS / 2;
 /// The maximum number of keys through which one approval is followed. It also ends circles.
 const LONGEST_LINE: usize = 64;
 
@@ -49,7 +49,7 @@ impl Successors {
 
     /// Whether all places are taken.
     pub fn is_full(&self) -> bool {
-        self.0.len() >= MOST_REPLACED
+        self.0.len() >= MAX_REPLACED
     }
 
     /// Whether a handover of this key fits without dropping another.

@@ -13,7 +13,7 @@ use crate::peerd::peers;
 use crate::peerd::status::MAX_REFUSALS;
 
 /// The maximum number of peers that are shown: a trusted key can make up thousands.
-const MOST_MEMBERS: usize = 200;
+const MAX_MEMBERS: usize = 200;
 
 /// All that one daemon knows at one moment.
 pub struct Cluster {
@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     fn shown(&self) -> impl Iterator<Item = &PeerView> {
-        self.trusted.iter().take(MOST_MEMBERS)
+        self.trusted.iter().take(MAX_MEMBERS)
     }
 
     /// This machine, then the first trusted peers.
@@ -176,13 +176,13 @@ impl Cluster {
             let details = listed([refusal.key.map(|key| self.name(key)), Some(when)]);
             TurnedAway { who: refusal.address.clone(), details, why: refusal.reason.clone() }
         });
-        self.strangers.iter().take(peers::MOST_STRANGERS).map(stranger).chain(refusals).collect()
+        self.strangers.iter().take(peers::MAX_STRANGERS).map(stranger).chain(refusals).collect()
     }
 
     /// A sentence about the machines that the lists leave out, if there are any.
     pub fn left_out(&self) -> Option<String> {
-        let count = self.trusted.len().saturating_sub(MOST_MEMBERS)
-            + self.strangers.len().saturating_sub(peers::MOST_STRANGERS);
+        let count = self.trusted.len().saturating_sub(MAX_MEMBERS)
+            + self.strangers.len().saturating_sub(peers::MAX_STRANGERS);
         (count > 0).then(|| format!("Machines not shown: {count}. See `peerd peers --all`."))
     }
 }

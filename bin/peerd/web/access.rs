@@ -13,7 +13,7 @@ use flotilla_actors::execution::confine::is_installed;
 use flotilla_actors::trust::identity::{Home, HomeError};
 
 use crate::host;
-use crate::peerd::error::{CommandError, FEWEST_TOKEN_CHARS, ServeError};
+use crate::peerd::error::{CommandError, MIN_TOKEN_CHARS, ServeError};
 
 /// How long the URL of a login is valid.
 pub const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
@@ -84,7 +84,7 @@ pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     }
     let token = home.secret(file, &format!("{}\n", random_word()?))?;
     let token = token.trim();
-    if token.len() < FEWEST_TOKEN_CHARS || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+    if token.len() < MIN_TOKEN_CHARS || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(ServeError::Token(path).into());
     }
     Ok(blake3::hash(token.as_bytes()))

@@ -16,7 +16,7 @@ use super::values::{StopForm, bounded};
 pub const LONGEST_LINE: usize = 64 << 20;
 
 /// The maximum number of values in a line. An empty string takes three bytes there, and dozens in memory.
-const MOST_VALUES: usize = 500_000;
+const MAX_VALUES: usize = 500_000;
 
 /// One line of the event log of a run. docs/events.md has the rules for readers.
 #[derive(Clone, Debug, Serialize)]
@@ -156,8 +156,8 @@ fn separators(json: &[u8]) -> usize {
 impl EventLine {
     /// Reads a line; `None` if its type is unknown.
     pub fn parse(line: &[u8]) -> serde_json::Result<Option<Self>> {
-        if line.len() > MOST_VALUES && separators(line) >= MOST_VALUES {
-            return Err(serde_json::Error::custom(format!("it has more than {MOST_VALUES} values")));
+        if line.len() > MAX_VALUES && separators(line) >= MAX_VALUES {
+            return Err(serde_json::Error::custom(format!("it has more than {MAX_VALUES} values")));
         }
         let CommonFields { r#type, counts, time_us, elapsed_ns } = serde_json::from_slice(line)?;
         Ok(LineBody::parse(&r#type, line)?.map(|body| Self { body, counts, time_us, elapsed_ns }))

@@ -19,7 +19,7 @@ const ANNOTATIONS: usize = 10;
 /// The number of flaky tests that the summary names.
 const NAMED_FLAKY: usize = 20;
 /// The maximum size of the summary in bytes. GitHub takes 1 MiB from each step.
-const MOST_SUMMARY: usize = 100_000;
+const MAX_SUMMARY: usize = 100_000;
 
 /// What GitHub tells the steps of a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -156,7 +156,7 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     let mut left = failed.count();
     for (name, why) in failed.iter() {
         let row = format!("| {} | {} |\n", code(&name.to_string(), true), code(why, false));
-        if text.len() + row.len() > MOST_SUMMARY {
+        if text.len() + row.len() > MAX_SUMMARY {
             break;
         }
         text.push_str(&row);

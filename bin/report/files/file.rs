@@ -12,7 +12,7 @@ use flotilla_roots::{Draft, ReadRoot, WriteRoot};
 use super::delivery::{Delivery, PipeReport};
 
 /// The number of links that the kernel follows in one path.
-const MOST_LINKS: u32 = 40;
+const MAX_LINKS: u32 = 40;
 
 /// The mode of a file that only its owner may read.
 pub(super) const PRIVATE_MODE: u32 = 0o600;
@@ -183,7 +183,7 @@ pub(super) fn standard_stream(path: &Path) -> io::Result<Option<File>> {
 /// Returns the path that a path leads to when all links are followed, whether a file is there or not.
 pub(super) fn followed(path: &Path) -> PathBuf {
     let mut path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    for _ in 0..MOST_LINKS {
+    for _ in 0..MAX_LINKS {
         let Ok(target) = fs::read_link(&path) else { break };
         path.pop();
         path.push(target);

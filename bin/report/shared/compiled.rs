@@ -13,7 +13,7 @@ use flotilla_roots::WriteRoot;
 use crate::record::RecordedCases;
 
 /// The maximum number of tests of a run whose files stay for the commands of failures: some 50 kB each.
-const MOST_TESTS: usize = 100;
+const MAX_TESTS: usize = 100;
 /// The number of runs whose files stay.
 const RUNS: usize = 10;
 
@@ -89,7 +89,7 @@ impl FailedFiles {
         if let Some(known) = files.get(&case.id) {
             return known.clone();
         }
-        if files.len() >= MOST_TESTS {
+        if files.len() >= MAX_TESTS {
             return None;
         }
         if files.is_empty() {
@@ -135,8 +135,8 @@ mod tests {
         let first = path(0).unwrap();
         assert!(first.ends_with("a/0.default.js") && first.is_file(), "{first:?}");
         assert_eq!(dir.path().read_dir().unwrap().count(), RUNS);
-        assert!((1..MOST_TESTS).all(|n| path(n).is_some()));
-        assert_eq!((path(MOST_TESTS), path(0)), (None, Some(first)));
+        assert!((1..MAX_TESTS).all(|n| path(n).is_some()));
+        assert_eq!((path(MAX_TESTS), path(0)), (None, Some(first)));
         assert_eq!(FailedFiles::default().path(&"/".into(), &case(0), &recipe), None);
     }
 }

@@ -10,7 +10,7 @@ use crate::printable::{on_one_line, printable};
 use crate::report::shared::console::Console;
 
 /// The number of results that wait for the plan. If listing takes longer, the plan comes last, which TAP allows.
-const MOST_HELD: u64 = 1000;
+const MAX_HELD: u64 = 1000;
 
 /// A reporter that writes one test point for each verdict.
 pub struct Tap {
@@ -82,7 +82,7 @@ impl Reporter for Tap {
             EventKind::Finished(report) => {
                 self.done += 1;
                 self.add(&test_point(self.done, report, self.flaky_fails));
-                if self.done > MOST_HELD {
+                if self.done > MAX_HELD {
                     self.release(None);
                 }
             }

@@ -10,8 +10,8 @@ use super::tree_text;
 use crate::format::date;
 
 /// The most instances with details, and the most with a line. `--json` has all.
-const MOST_DETAILED: usize = 4;
-const MOST_NAMED: usize = 20;
+const MAX_DETAILED: usize = 4;
+const MAX_NAMED: usize = 20;
 
 /// The run that an answer is about.
 #[derive(Clone, Debug, Serialize)]
@@ -127,13 +127,13 @@ impl TestAnswer {
             sheet.rows("reason", self.absent.clone());
             sheet.row("command", &run.command);
         }
-        for (number, finding) in self.results.iter().take(MOST_NAMED).enumerate() {
+        for (number, finding) in self.results.iter().take(MAX_NAMED).enumerate() {
             sheet.line(&finding.headline());
-            if number < MOST_DETAILED {
+            if number < MAX_DETAILED {
                 finding.write(sheet);
             }
         }
-        if self.results.len() > MOST_DETAILED {
+        if self.results.len() > MAX_DETAILED {
             let all = self.results.len();
             let unexpected = self.results.iter().filter(|one| one.unexpected).count();
             sheet.line(&format!(

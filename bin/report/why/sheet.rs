@@ -10,7 +10,7 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use crate::format::seconds;
 
 /// The most names in a list. `--json` has all.
-const MOST_NAMES: usize = 4;
+const MAX_NAMES: usize = 4;
 
 /// Text that is being laid out.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ pub fn time(secs: f64) -> String {
 
 /// `a, b, c, d and 7 more`.
 pub fn some_of(names: &[String]) -> String {
-    match names.split_at_checked(MOST_NAMES) {
+    match names.split_at_checked(MAX_NAMES) {
         Some((first, rest)) if rest.len() > 1 => format!("{} and {} more", first.join(", "), rest.len()),
         _ => names.join(", "),
     }

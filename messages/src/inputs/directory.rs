@@ -17,8 +17,8 @@ use super::name::{Name, NameError, Target, TargetError};
 use super::reader::{Ended, Reader};
 
 /// The maximum number of entries in a directory.
-pub const MOST_ENTRIES: usize = 65_536;
-/// The maximum size of a directory's blob in bytes. With [`MOST_ENTRIES`] entries, names of 80 bytes still fit.
+pub const MAX_ENTRIES: usize = 65_536;
+/// The maximum size of a directory's blob in bytes. With [`MAX_ENTRIES`] entries, names of 80 bytes still fit.
 pub const LARGEST_DIRECTORY: usize = 8 << 20;
 
 const MAGIC: [u8; 4] = *b"FLD\x01";
@@ -75,8 +75,8 @@ pub enum DirectoryError {
     /// Larger than [`LARGEST_DIRECTORY`].
     #[error("a directory of {0} bytes is larger than {LARGEST_DIRECTORY}")]
     TooLarge(usize),
-    /// More than [`MOST_ENTRIES`] entries.
-    #[error("a directory has {0} entries, more than {MOST_ENTRIES}")]
+    /// More than [`MAX_ENTRIES`] entries.
+    #[error("a directory has {0} entries, more than {MAX_ENTRIES}")]
     TooMany(usize),
     /// Not a directory, or one of another version.
     #[error("a directory has an invalid header")]
@@ -117,7 +117,7 @@ impl Directory {
     /// [`DirectoryError`] for a duplicate name, and when there are too many entries or bytes.
     pub fn new(mut entries: Vec<DirectoryEntry>) -> Result<Self, DirectoryError> {
         entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        if entries.len() > MOST_ENTRIES {
+        if entries.len() > MAX_ENTRIES {
             return Err(DirectoryError::TooMany(entries.len()));
         }
         let mut pairs = entries.iter().zip(entries.iter().skip(1));
@@ -146,7 +146,7 @@ impl Directory {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.extend_from_slice(&MAGIC);
-        // At most MOST_ENTRIES; likewise the lengths of names and targets fit into their types.
+        // At most MAX_ENTRIES; likewise the lengths of names and targets fit into their types.
         out.extend_from_slice(&(self.entries.len() as u32).to_be_bytes());
         for DirectoryEntry { name, node } in &self.entries {
             let kind = match node {
@@ -187,7 +187,7 @@ impl Directory {
             return Err(DirectoryError::Magic);
         }
         let count = reader.u32()? as usize;
-        if count > MOST_ENTRIES {
+        if count > MAX_ENTRIES {
             return Err(DirectoryError::TooMany(count));
         }
         if count * SMALLEST_ENTRY > reader.left() {
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn a_claimed_count_allocates_nothing() {
         assert_eq!(Directory::decode(&blob(u32::MAX, &[])), Err(DirectoryError::TooMany(u32::MAX as usize)));
-        assert_eq!(Directory::decode(&blob(MOST_ENTRIES as u32, &[link(b"a")])), Err(DirectoryError::Ended));
+        assert_eq!(Directory::decode(&blob(MAX_ENTRIES as u32, &[link(b"a")])), Err(DirectoryError::Ended));
     }
 
     #[test]

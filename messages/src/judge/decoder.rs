@@ -25,12 +25,12 @@ impl Decoder {
 
 /// Number of bytes at the end that may be the beginning of a character.
 fn unfinished(bytes: &[u8]) -> usize {
-    const MOST: usize = 3;
+    const MAX_PENDING: usize = 3;
     let may_go_on = |at: &usize| {
         std::str::from_utf8(&bytes[*at..])
             .is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
     };
-    (bytes.len().saturating_sub(MOST)..bytes.len()).find(may_go_on).map_or(0, |at| bytes.len() - at)
+    (bytes.len().saturating_sub(MAX_PENDING)..bytes.len()).find(may_go_on).map_or(0, |at| bytes.len() - at)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::outcome::Output;
 use crate::untrusted::{untrusted_lines, with_bytes_shown};
 
 /// The maximum size of a difference in bytes; a longer one is cut at the end of a line and says so.
-pub const MOST_DIFFERENCE: usize = 16 << 10;
+pub const MAX_DIFFERENCE: usize = 16 << 10;
 /// Maximum number of lines compared on each side, starting at the first difference: bounds the time for any two
 /// texts.
 const MAX_COMPARED_LINES: usize = 1000;
@@ -152,7 +152,7 @@ impl<'a> Compared<'a> {
         let lines = group_diff_ops(ops, CONTEXT_LINES).into_iter().flat_map(|hunk| self.hunk(&hunk));
         let mut left_out = 0_usize;
         for line in lines {
-            if left_out > 0 || text.len() + line.len() > MOST_DIFFERENCE {
+            if left_out > 0 || text.len() + line.len() > MAX_DIFFERENCE {
                 left_out += 1;
             } else {
                 text.push_str(&line);
@@ -327,7 +327,7 @@ mod tests {
     fn large_and_long_differences_are_cut_and_say_so() {
         let many = |word: &str| format!("{word}\n").repeat(30_000);
         let found = diff(&text(true), &many("actual"), &many("expected")).unwrap();
-        assert!(found.len() < MOST_DIFFERENCE + 200, "{}", found.len());
+        assert!(found.len() < MAX_DIFFERENCE + 200, "{}", found.len());
         assert!(found.contains("\n[... compared no further than 1000 lines]\n"), "{found}");
         assert!(found.contains(" lines of the difference omitted]\n"), "{found}");
         let found = diff(&template(), &"é".repeat(100_000), &"x".repeat(100_000)).unwrap();

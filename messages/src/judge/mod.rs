@@ -30,7 +30,7 @@ mod window;
 mod word;
 
 pub use checks::{Checks, Compare, ExitRule, Patterns, Stream, matches_anything, pattern_problem};
-pub use difference::{MOST_DIFFERENCE, difference};
+pub use difference::{MAX_DIFFERENCE, difference};
 pub use filecheck::PythonPattern;
 pub use judgement::Judgement;
 pub use judges::Judge;

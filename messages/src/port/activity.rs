@@ -10,7 +10,7 @@ use crate::untrusted::untrusted_text;
 /// The first protocol version with messages about activity. An older peer closes the link if it receives one.
 pub const ACTIVITY_VERSION: u16 = 5;
 /// The maximum number of jobs in an [`Activity`], and of runs.
-pub const MOST_LISTED: usize = 16;
+pub const MAX_LISTED: usize = 16;
 /// The maximum length of each name in a [`Subject`], in characters.
 const LONGEST_NAME: usize = 32;
 /// The time that one [`Sample`] stands for.
@@ -31,9 +31,9 @@ pub struct Activity {
     pub waiting: u16,
     /// Number of runs that were started on this machine and still go on.
     pub own_runs: u16,
-    /// The first [`MOST_LISTED`] jobs of clients.
+    /// The first [`MAX_LISTED`] jobs of clients.
     pub jobs: Vec<JobActivity>,
-    /// The first [`MOST_LISTED`] own runs.
+    /// The first [`MAX_LISTED`] own runs.
     pub runs: Vec<RunProgress>,
     /// The store of blobs, once it is measured.
     pub store: Option<StoreSize>,
@@ -141,8 +141,8 @@ impl Activity {
     /// Cuts and escapes what another machine has sent.
     pub fn sanitized(mut self) -> Self {
         // New lists, because `truncate` would keep the memory of long ones.
-        self.jobs = self.jobs.drain(..).take(MOST_LISTED).collect();
-        self.runs = self.runs.drain(..).take(MOST_LISTED).collect();
+        self.jobs = self.jobs.drain(..).take(MAX_LISTED).collect();
+        self.runs = self.runs.drain(..).take(MAX_LISTED).collect();
         let of_jobs = self.jobs.iter_mut().map(|job| &mut job.subject);
         for subject in of_jobs.chain(self.runs.iter_mut().map(|run| &mut run.subject)) {
             *subject = Subject::new(&subject.tree, &subject.suite);

@@ -13,7 +13,7 @@ use crate::{Fingerprint, TestCase};
 /// The maximum number of peers on one page.
 pub const PEERS_A_PAGE: usize = 64;
 /// The maximum number of durations in one message.
-pub const MOST_DURATIONS: usize = 4096;
+pub const MAX_DURATIONS: usize = 4096;
 /// The maximum length of a configuration's name and of a reason, in bytes.
 pub const LONGEST_TEXT: usize = 1024;
 
@@ -60,7 +60,7 @@ pub enum Question {
         /// The configuration (architecture, mode, variant flags) they were measured in: durations of different ones
         /// are kept apart.
         configuration: String,
-        /// At most [`MOST_DURATIONS`].
+        /// At most [`MAX_DURATIONS`].
         tests: Vec<TestDuration>,
     },
     /// The recorded durations of tests, in the order of their history keys.
@@ -232,7 +232,7 @@ pub enum Answer {
     },
     /// To [`Question::Durations`].
     Durations {
-        /// At most [`MOST_DURATIONS`].
+        /// At most [`MAX_DURATIONS`].
         page: Vec<TestDuration>,
         /// Whether more pages follow.
         more: bool,

@@ -15,14 +15,14 @@ use serde_bytes::ByteBuf;
 
 use super::activity::Activity;
 use crate::Fingerprint;
-use crate::handover::{HANDOVER_SIZE, MOST_HANDOVERS};
+use crate::handover::{HANDOVER_SIZE, MAX_HANDOVERS};
 use crate::pairing::PairingMessage;
 
 /// The port's number, unless it is configured.
 pub const STATUS_PORT: u16 = 9994;
 
 /// The maximum number of issuers in one [`Serials`](StatusMessage::Serials) or [`Want`](StatusMessage::Want).
-pub const MOST_ISSUERS: usize = 512;
+pub const MAX_ISSUERS: usize = 512;
 
 /// The largest statement, in bytes, that fits into the single message accepted from a key that is not trusted.
 pub const LARGEST_TO_STRANGERS: usize = 3 << 10;
@@ -36,7 +36,7 @@ pub enum StatusMessage {
     Statement(ByteBuf),
     /// Keys that were replaced: first the sender's own, then all that it knows of, then each new one.
     Handovers {
-        /// The exact bytes of [handovers](crate::handover), at most [`MOST_HANDOVERS`].
+        /// The exact bytes of [handovers](crate::handover), at most [`MAX_HANDOVERS`].
         handovers: ByteBuf,
         /// In a first message, the sender's own statement if there is room for it.
         statement: Option<ByteBuf>,
@@ -99,9 +99,9 @@ impl StatusMessage {
     /// Whether its lists are within the limits.
     pub fn is_within_limits(&self) -> bool {
         match self {
-            Self::Serials(serials) => serials.len() <= MOST_ISSUERS,
-            Self::Want(issuers) => issuers.len() <= MOST_ISSUERS,
-            Self::Handovers { handovers, .. } => handovers.len() <= MOST_HANDOVERS * HANDOVER_SIZE,
+            Self::Serials(serials) => serials.len() <= MAX_ISSUERS,
+            Self::Want(issuers) => issuers.len() <= MAX_ISSUERS,
+            Self::Handovers { handovers, .. } => handovers.len() <= MAX_HANDOVERS * HANDOVER_SIZE,
             // The reader of a statement checks its length first.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
             Self::Ping | Self::Pong | Self::Twin(_) | Self::Watch(_) => true,

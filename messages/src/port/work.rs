@@ -61,18 +61,18 @@ use crate::{Fingerprint, Judgement, Outcome, Output, TestCase, TestName};
 pub const WORK_PORT: u16 = 9992;
 
 /// The maximum number of digests in one [`Want`](WorkMessage::Want).
-pub const MOST_WANTED: usize = 4096;
+pub const MAX_WANTED: usize = 4096;
 /// The size in bytes from which a blob may come from another peer.
 pub const LARGE_BLOB: u64 = 1 << 20;
 /// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or [`Withdraw`](WorkMessage::Withdraw).
-pub const MOST_LEASES: usize = 256;
+pub const MAX_LEASES: usize = 256;
 /// The reason in Bye if a peer that drains has sent its last result.
 pub const DRAINED: &str = "it has drained";
 /// The maximum number of entries in one [`News`](WorkMessage::News); it is sent earlier after [`NEWS_WAIT`] or
 /// [`NEWS_BYTES`].
-pub const MOST_NEWS: usize = 64;
+pub const MAX_NEWS: usize = 64;
 /// The maximum number of digests in one [`Elsewhere`](WorkMessage::Elsewhere) or [`Fetch`](WorkMessage::Fetch).
-pub const MOST_FETCHED: usize = 64;
+pub const MAX_FETCHED: usize = 64;
 /// How long an entry may wait for more before the message is sent.
 pub const NEWS_WAIT: Duration = Duration::from_millis(50);
 /// The maximum number of bytes of output held back before the message is sent.
@@ -218,7 +218,7 @@ pub struct JudgedRun {
     /// What that means.
     pub judgement: Judgement,
     /// How the output differs from the expected file, if it was compared with one and the outcome is unexpected; of at
-    /// most [`MOST_DIFFERENCE`](crate::judge::MOST_DIFFERENCE) bytes and a few lines.
+    /// most [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes and a few lines.
     #[serde(default)]
     pub difference: Option<String>,
 }
@@ -249,11 +249,11 @@ impl WorkMessage {
     /// Whether its lists are within the limits.
     pub fn is_within_limits(&self) -> bool {
         match self {
-            Self::Want(digests) => digests.len() <= MOST_WANTED,
-            Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MOST_FETCHED,
-            Self::Assign(leases) => leases.len() <= MOST_LEASES,
-            Self::Withdraw(leases) => leases.len() <= MOST_LEASES,
-            Self::News(news) => news.len() <= MOST_NEWS,
+            Self::Want(digests) => digests.len() <= MAX_WANTED,
+            Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MAX_FETCHED,
+            Self::Assign(leases) => leases.len() <= MAX_LEASES,
+            Self::Withdraw(leases) => leases.len() <= MAX_LEASES,
+            Self::News(news) => news.len() <= MAX_NEWS,
             // The readers of packets and packs check their sizes first.
             Self::Queue { .. }
             | Self::Packet(_)

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::body::untrusted;
 
 /// Snappy unpacks at most 64 bytes from every 3, so a valid body is at most 22 times as large as its compressed form.
-const MOST_EXPANSION: usize = 22;
+const MAX_EXPANSION: usize = 22;
 /// The size in bytes of the length that precedes a frame.
 const LENGTH_SIZE: usize = 4;
 
@@ -134,7 +134,7 @@ impl Codec {
         }
         let Some(packed) = input.get(LENGTH_SIZE..LENGTH_SIZE + length) else { return Ok(None) };
         let size = snap::raw::decompress_len(packed)?;
-        let limit = self.limits.body.min(MOST_EXPANSION * length + 64);
+        let limit = self.limits.body.min(MAX_EXPANSION * length + 64);
         if size > limit {
             return Err(DecodeError::TooLarge { size, limit });
         }

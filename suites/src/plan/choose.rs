@@ -23,7 +23,7 @@ use flotilla_messages::quoted::{PrintedName, unquote};
 use flotilla_messages::with_bytes_shown;
 
 /// The number of files and directories that are looked at in search of suites that are too deep.
-const MOST_ENTRIES: usize = 2000;
+const MAX_ENTRIES: usize = 2000;
 
 /// The selected tests and suites.
 pub struct Selected<'a> {
@@ -349,7 +349,7 @@ impl<'a> SelectionContext<'a> {
         while let Some(dir) = below.pop() {
             for entry in self.run.root().list(&dir).into_iter().flatten().flatten() {
                 seen += 1;
-                if seen > MOST_ENTRIES {
+                if seen > MAX_ENTRIES {
                     return found;
                 }
                 let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");

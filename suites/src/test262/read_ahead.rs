@@ -18,7 +18,7 @@ use crate::kit::cache_file::{hash, load, save, stamp};
 use crate::kit::parallel::map_in_parallel;
 
 /// Fewer tests are read sooner than the file.
-const FEWEST: usize = 256;
+const MIN_FILES: usize = 256;
 /// More than there are processors: on a cold disk, most threads wait.
 const THREADS: usize = 12;
 /// The number of tests that a thread takes at a time.
@@ -38,7 +38,7 @@ impl ReadAhead {
     /// Reads the tests `NAME.js` in `dir`, except those that a file in `cache` knows. `texts` are searched for in their
     /// sources. Tests that cannot be read are left out: reading them alone reports why.
     pub fn new(dir: &ReadRoot, names: &[&str], texts: &[&str], cache: Option<&Path>) -> Self {
-        if names.len() < FEWEST {
+        if names.len() < MIN_FILES {
             return Self::default();
         }
         let file =

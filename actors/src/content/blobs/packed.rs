@@ -21,7 +21,7 @@ const MAGIC: Magic = *b"FLPACK\0\x01";
 const FRONT: usize = 8 + 4 + 4;
 const ENTRY: usize = Digest::SIZE + 4;
 /// The maximum number of blobs in a pack. In the pack, each has a header that is larger than an entry of the list.
-const MOST_BLOBS: usize = LARGEST_PACK / ENTRY;
+const MAX_BLOBS: usize = LARGEST_PACK / ENTRY;
 /// The number of bytes of a file to read first: the lists of most packs fit.
 const FIRST_READ: u64 = 16 << 10;
 /// The maximum size of a pack file in bytes. zstd makes incompressible bytes only slightly larger.
@@ -105,7 +105,7 @@ fn front(body: &mut &[u8]) -> Option<(u32, usize)> {
     }
     let unpacked = u32::from_be_bytes(array(body)?);
     let count = u32::from_be_bytes(array(body)?) as usize;
-    (count <= MOST_BLOBS).then_some((unpacked, count))
+    (count <= MAX_BLOBS).then_some((unpacked, count))
 }
 
 /// Returns the list, and the data after it.

@@ -22,7 +22,7 @@ use crate::content::damage::is_damage;
 
 const INCOMING: &str = "incoming";
 /// The maximum number of incomplete blobs of one owner. Packs arrive one after the other, so one would be enough.
-const MOST_BEGUN: usize = 4;
+const MAX_BEGUN: usize = 4;
 /// The number of packs to keep unpacked in memory, the most recently used ones: directories are close together in a few
 /// packs.
 const KEPT_OPEN: usize = 8;
@@ -417,8 +417,8 @@ impl BlobStore {
             if offset != 0 {
                 return Err(BlobError::Order { digest, offset, expected: 0 });
             }
-            if self.begun.keys().filter(|(other, _)| *other == owner).count() >= MOST_BEGUN {
-                return Err(BlobError::TooManyBegun(MOST_BEGUN));
+            if self.begun.keys().filter(|(other, _)| *other == owner).count() >= MAX_BEGUN {
+                return Err(BlobError::TooManyBegun(MAX_BEGUN));
             }
             self.promise(total)?;
             let incoming = match Incoming::create(self.incoming_path()) {

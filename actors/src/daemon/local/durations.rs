@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use flotilla_messages::port::local::{MOST_DURATIONS, TestDuration};
+use flotilla_messages::port::local::{MAX_DURATIONS, TestDuration};
 
 use crate::history::{Mean, Stored};
 
 /// The maximum number of tests in all configurations together; each takes about 30 bytes.
-const MOST_TESTS: usize = 1_000_000;
+const MAX_TESTS: usize = 1_000_000;
 /// The maximum number of configurations.
-const MOST_CONFIGURATIONS: usize = 64;
+const MAX_CONFIGURATIONS: usize = 64;
 
 /// Running means per configuration and test. When there is no room, the configuration that was updated least recently
 /// is forgotten.
@@ -44,7 +44,7 @@ pub struct Changes {
 
 impl Default for Durations {
     fn default() -> Self {
-        Self { configurations: BTreeMap::new(), tests: 0, updates: 0, most_tests: MOST_TESTS }
+        Self { configurations: BTreeMap::new(), tests: 0, updates: 0, most_tests: MAX_TESTS }
     }
 }
 
@@ -76,7 +76,7 @@ impl Durations {
         let mut changes = Changes::default();
         self.updates += 1;
         let of_it = self.configurations.remove(configuration);
-        if of_it.is_none() && self.configurations.len() >= MOST_CONFIGURATIONS {
+        if of_it.is_none() && self.configurations.len() >= MAX_CONFIGURATIONS {
             self.forget_oldest(&mut changes);
         }
         let mut of_it = of_it.unwrap_or_default();
@@ -111,14 +111,14 @@ impl Durations {
     }
 
     /// Returns the means of a configuration in the order of their history keys, starting after the key `after`: at most
-    /// [`MOST_DURATIONS`] of them, and whether more follow.
+    /// [`MAX_DURATIONS`] of them, and whether more follow.
     pub fn page(&self, configuration: &str, after: Option<u64>) -> (Vec<TestDuration>, bool) {
         let Some(table) = self.configurations.get(configuration) else { return (Vec::new(), false) };
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = table.means.range((from, Bound::Unbounded));
         let page = rest
             .by_ref()
-            .take(MOST_DURATIONS)
+            .take(MAX_DURATIONS)
             .map(|(&test, mean)| TestDuration {
                 test,
                 millis: mean.millis().unwrap_or_default().round() as u32,
@@ -174,13 +174,13 @@ mod tests {
     #[test]
     fn the_least_recently_reported_configuration_makes_room() {
         let mut durations = Durations::default();
-        for number in 0..MOST_CONFIGURATIONS {
+        for number in 0..MAX_CONFIGURATIONS {
             assert_eq!(durations.inform(&number.to_string(), &[took(1, 1)]).forgotten, Vec::<String>::new());
         }
         durations.inform("0", &[took(1, 1)]);
         assert_eq!(durations.inform("new", &[took(1, 1)]).forgotten, ["1"]);
         assert_eq!(durations.page("0", None).0.len(), 1);
-        assert_eq!(durations.configurations.len(), MOST_CONFIGURATIONS);
+        assert_eq!(durations.configurations.len(), MAX_CONFIGURATIONS);
     }
 
     #[test]
@@ -209,7 +209,7 @@ mod tests {
                 prop_assert!(!changes.full, "forty tests have room, if others go");
                 let held: usize = durations.configurations.values().map(|table| table.means.len()).sum();
                 prop_assert_eq!(held, durations.tests);
-                prop_assert!(held <= 50 && durations.configurations.len() <= MOST_CONFIGURATIONS);
+                prop_assert!(held <= 50 && durations.configurations.len() <= MAX_CONFIGURATIONS);
                 prop_assert!(changes.forgotten.iter().all(|name| !durations.configurations.contains_key(name)));
             }
         }

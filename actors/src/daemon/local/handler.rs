@@ -11,7 +11,7 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    Answer, LONGEST_TEXT, LocalMessage, MOST_DURATIONS, Overview, PEERS_A_PAGE, PeerView, PortView, Question,
+    Answer, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, Overview, PEERS_A_PAGE, PeerView, PortView, Question,
     RefusalView, TestDuration,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
@@ -175,7 +175,7 @@ impl LocalHandler {
             Question::ApproveKnown { key } => return Some(self.approve_known(key)),
             Question::Revoke { key } => return Some(self.ask_trust(Command::Revoke(key))),
             Question::InformDurations { configuration, tests } => {
-                if configuration.len() > LONGEST_TEXT || tests.len() > MOST_DURATIONS {
+                if configuration.len() > LONGEST_TEXT || tests.len() > MAX_DURATIONS {
                     refused("too many entries in one message")
                 } else {
                     self.inform(configuration, &tests)

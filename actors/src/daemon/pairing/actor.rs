@@ -11,7 +11,7 @@ use flotilla_messages::port::local::{PEERS_A_PAGE, PairWith, PairingEvent};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 
-use super::core::{COMPARISON, Caller, Core, Input};
+use super::core::{COMPARISON, Caller, Input, PairingCore};
 use super::effect::Effect;
 use super::session::Candidate;
 use crate::daemon::DaemonEvent;
@@ -30,7 +30,7 @@ const MESSAGES: u8 = 3;
 
 /// The actor that pairs this machine with others. Idle unless `peerd pair` runs.
 pub struct Pairing {
-    core: Core,
+    core: PairingCore,
     dependencies: PairingDependencies,
     links: BTreeMap<LinkId, Addr<Link<StatusMessage>>>,
     /// The client for which this machine is being paired.
@@ -96,7 +96,7 @@ impl Pairing {
     /// Creates the actor.
     pub fn new(dependencies: PairingDependencies, watch: DeathWatch<DaemonEvent>) -> Self {
         Self {
-            core: Core::new(dependencies.own, reactor_now(), fastrand::Rng::new()),
+            core: PairingCore::new(dependencies.own, reactor_now(), fastrand::Rng::new()),
             dependencies,
             links: BTreeMap::new(),
             client: None,

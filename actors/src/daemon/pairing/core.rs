@@ -91,7 +91,7 @@ pub struct Caller {
 
 /// The pairing of one machine.
 #[derive(Debug)]
-pub struct Core {
+pub struct PairingCore {
     own: Fingerprint,
     random: fastrand::Rng,
     /// The number of the last dial.
@@ -102,7 +102,7 @@ pub struct Core {
     session: Option<PairingSession>,
 }
 
-impl Core {
+impl PairingCore {
     /// Creates the core of the machine with this key. `random` only spreads dials in time.
     pub fn new(own: Fingerprint, now: Instant, random: fastrand::Rng) -> Self {
         Self { own, random, dials: 0, dialling: None, next_dial: now, session: None }

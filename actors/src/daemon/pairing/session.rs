@@ -14,14 +14,14 @@ use crate::net::link::LinkId;
 
 /// Maximum number of attempts that fail after the nonces were revealed; then pairing ends. Each is one guess at the code
 /// for a machine in the middle.
-pub const MOST_FAILURES: u32 = 5;
+pub const MAX_FAILURES: u32 = 5;
 
 /// Pairing ends if no machine is paired for this long.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// The pause after two machines were paired: each of them may soon trust further ones through the other.
 const SPREAD: Duration = Duration::from_secs(3);
 /// Maximum number of machines that are listed.
-const MOST_LISTED: usize = 16;
+const MAX_LISTED: usize = 16;
 
 /// A machine that runs `peerd pair`, found by discovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl PairingSession {
     pub fn list(&mut self, candidates: Vec<Candidate>) {
         let keys = |list: &[Candidate]| list.iter().map(|candidate| candidate.key).collect::<Vec<_>>();
         if candidates.len() > 1 && keys(&candidates) != keys(&self.candidates) && self.with.is_none() {
-            let listed = candidates.iter().take(MOST_LISTED).map(Candidate::machine).collect();
+            let listed = candidates.iter().take(MAX_LISTED).map(Candidate::machine).collect();
             self.events.push(PairingEvent::Waiting(listed));
         }
         self.candidates = candidates;
@@ -150,8 +150,8 @@ impl PairingSession {
 
     /// Returns `Some` if pairing is over, with the reason for people; `Some(None)` if everybody is paired.
     pub fn end(&self, now: Instant) -> Option<Option<String>> {
-        if self.failures >= MOST_FAILURES {
-            let reason = format!("{MOST_FAILURES} attempts failed; run `peerd pair` again to continue");
+        if self.failures >= MAX_FAILURES {
+            let reason = format!("{MAX_FAILURES} attempts failed; run `peerd pair` again to continue");
             return Some(Some(reason));
         }
         let nobody_else = self.with.is_some() || self.eligible().is_empty();

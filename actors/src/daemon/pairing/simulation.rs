@@ -9,9 +9,9 @@ use flotilla_messages::pairing::{Commitment, Nonce, PairingCode, PairingMessage 
 use flotilla_messages::port::local::{PairWith, PairingEvent};
 use proptest::prelude::*;
 
-use super::core::{Caller, Core, Input};
+use super::core::{Caller, Input, PairingCore};
 use super::effect::Effect;
-use super::session::{Candidate, MOST_FAILURES};
+use super::session::{Candidate, MAX_FAILURES};
 use crate::net::link::{End, LinkId};
 
 fn key(host: usize) -> Fingerprint {
@@ -32,7 +32,7 @@ fn begin(host: usize, with: Option<PairWith>) -> Input {
 
 /// Honest machines, and people who confirm equal codes.
 struct Network {
-    cores: Vec<Core>,
+    cores: Vec<PairingCore>,
     now: Instant,
     /// Inputs on their way: the receiver, and the input.
     wire: VecDeque<(usize, Input)>,
@@ -51,7 +51,7 @@ struct Network {
 impl Network {
     fn new(hosts: usize, seed: u64) -> Self {
         let now = Instant::now();
-        let core = |host| Core::new(key(host), now, fastrand::Rng::with_seed(seed + host as u64));
+        let core = |host| PairingCore::new(key(host), now, fastrand::Rng::with_seed(seed + host as u64));
         let mut network = Self {
             cores: (0..hosts).map(core).collect(),
             now,
@@ -172,7 +172,7 @@ proptest! {
     fn machines_that_pair_at_the_same_time_all_trust_each_other(hosts in 2..5_usize, seed: u32) {
         let mut network = Network::new(hosts, seed.into());
         let mut quarters = 0;
-        while network.cores.iter().any(Core::is_active) {
+        while network.cores.iter().any(PairingCore::is_active) {
             network.pass();
             quarters += 1;
             prop_assert!(quarters < 4 * 120, "not over after two minutes: {:?}", network.approved);
@@ -192,7 +192,7 @@ proptest! {
     fn no_message_gets_around_the_commitment(steps in prop::collection::vec((0..7_u8, 0..2_u8), 0..100)) {
         let own = key(0);
         let mallory = 1;
-        let mut core = Core::new(own, Instant::now(), fastrand::Rng::with_seed(1));
+        let mut core = PairingCore::new(own, Instant::now(), fastrand::Rng::with_seed(1));
         let mut effects = Vec::new();
         core.handle(Instant::now(), begin(0, None), &mut effects);
         let mut link = LinkId::Accepted(0);
@@ -256,14 +256,14 @@ proptest! {
                 }
             }
             seen = core.events(0).len();
-            prop_assert!(reveals <= MOST_FAILURES);
+            prop_assert!(reveals <= MAX_FAILURES);
         }
     }
 }
 
 /// One side of the machine in the middle: the victim, and what is known of the exchange with it.
 struct Victim {
-    core: Core,
+    core: PairingCore,
     host: usize,
     theirs: Option<Nonce>,
     code: Option<PairingCode>,
@@ -271,7 +271,7 @@ struct Victim {
 
 impl Victim {
     fn new(host: usize, round: u64) -> Self {
-        let mut core = Core::new(key(host), Instant::now(), fastrand::Rng::with_seed(round));
+        let mut core = PairingCore::new(key(host), Instant::now(), fastrand::Rng::with_seed(round));
         let mut seed = [host as u8; 32];
         seed[..8].copy_from_slice(&round.to_be_bytes());
         core.handle(Instant::now(), Input::Begin { seed, with: None }, &mut Vec::new());
@@ -330,7 +330,7 @@ fn only_the_requested_machine_is_paired() {
     let up = |host: usize| Input::Up { link: LinkId::Accepted(host as u64), caller: caller(host) };
     for with in [PairWith::Key(key(1)), PairWith::Address(address(1))] {
         let now = Instant::now();
-        let mut core = Core::new(key(0), now, fastrand::Rng::with_seed(1));
+        let mut core = PairingCore::new(key(0), now, fastrand::Rng::with_seed(1));
         let mut effects = Vec::new();
         core.handle(now, up(1), &mut effects);
         assert!(matches!(effects[..], [Effect::Close { .. }]), "peerd pair does not run: {effects:?}");

@@ -14,7 +14,7 @@ use flotilla_messages::wire::Versions;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use super::core::{Core, Effect, Input};
+use super::core::{Effect, Input, RegistryCore};
 use super::neighbours::TICK;
 use super::table::PeerRecord;
 use super::twins::replaced_but_present;
@@ -36,7 +36,7 @@ const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The registry of all peers. Has trusted peers dialled.
 pub struct PeerRegistry {
     own: Fingerprint,
-    core: Core,
+    core: RegistryCore,
     trusted: TrustedKeys,
     trust: Addr<TrustStore>,
     dial: Recipient<DialPeer>,
@@ -143,7 +143,7 @@ impl PeerRegistry {
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
         let ThisMachine { own, versions, state } = machine;
-        let core = Core::new(versions, state).seeded(fastrand::u64(..));
+        let core = RegistryCore::new(versions, state).seeded(fastrand::u64(..));
         Self { own, core, trusted, trust, dial, doubt, bound, awaited: Vec::new(), discovery: None, watch }
     }
 

@@ -116,7 +116,7 @@ pub enum Effect {
     Feedback(LinkFeedback),
     /// Tell the Status port whether the number of links is bounded from now on.
     Bound(bool),
-    /// Ask trust which of these peers are [unconfirmed](crate::trust::Core::unconfirmed).
+    /// Ask trust which of these peers are [unconfirmed](crate::trust::TrustCore::unconfirmed).
     Confirm(Vec<Hearsay>),
     /// Log this warning.
     Warn(String),
@@ -133,7 +133,7 @@ pub enum Effect {
 
 /// The registry without its actor.
 #[derive(Debug)]
-pub struct Core {
+pub struct RegistryCore {
     table: RegistryTable,
     twins: Twins,
     /// Whether too many keys are trusted to link to all.
@@ -143,7 +143,7 @@ pub struct Core {
     state: OwnState,
 }
 
-impl Core {
+impl RegistryCore {
     /// A registry without peers, for a daemon that speaks these versions and announces this state.
     pub fn new(versions: Versions, state: OwnState) -> Self {
         Self {

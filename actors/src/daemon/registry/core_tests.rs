@@ -7,16 +7,16 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::daemon::registry::TICK;
-use crate::daemon::status::{KEPT_DIALLED, MOST_DIALLED};
+use crate::daemon::status::{KEPT_DIALLED, MAX_DIALLED};
 use crate::net::membership::Contact;
 
 const BOB: Fingerprint = Fingerprint([2; 32]);
 
-fn core() -> Core {
-    Core::new(SUPPORTED_VERSIONS, OwnState { jobs: 1, ..OwnState::default() })
+fn core() -> RegistryCore {
+    RegistryCore::new(SUPPORTED_VERSIONS, OwnState { jobs: 1, ..OwnState::default() })
 }
 
-fn handled(core: &mut Core, input: Input) -> Vec<Effect> {
+fn handled(core: &mut RegistryCore, input: Input) -> Vec<Effect> {
     let mut effects = Vec::new();
     core.handle(Instant::now(), input, &mut effects);
     effects
@@ -52,7 +52,7 @@ fn updated(boot: u64, serial: u64) -> Input {
     Input::Updated { peer: bob(boot, serial), trusted: true }
 }
 
-fn up(core: &mut Core) {
+fn up(core: &mut RegistryCore) {
     let address = "10.0.0.2:4711".parse().unwrap();
     handled(core, Input::Link(LinkReport::Linked { key: BOB, address, hello: Hello::of_this_build(4) }));
     let view = LinkView::Up { suspected: false };
@@ -175,7 +175,7 @@ fn made_up_keys_that_never_speak_do_not_keep_a_nearer_issuer_from_being_dialled(
     assert!(keys.iter().all(|(_, key)| dialled(0, offer(*key)).is_empty()));
     dialled(0, Input::Unconfirmed(keys.clone()));
     let needed = keys.iter().flat_map(|(_, key)| dialled(10, Input::Needed(*key)));
-    assert_eq!(needed.count(), MOST_DIALLED);
+    assert_eq!(needed.count(), MAX_DIALLED);
     let issuer = Fingerprint([255; 32]);
     dialled(10, offer(issuer));
     keys.push((1, issuer));

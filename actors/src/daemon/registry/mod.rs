@@ -22,7 +22,7 @@ pub use actor::{
     GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot, Performance,
     ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
 };
-pub use core::{Core, Effect, Input};
+pub use core::{Effect, Input, RegistryCore};
 pub use neighbours::TICK;
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::Fingerprint;
 
 use super::table::{PeerRecord, RegistryTable};
-use crate::daemon::status::{KEPT_DIALLED, MOST_DIALLED};
+use crate::daemon::status::{KEPT_DIALLED, MAX_DIALLED};
 use crate::net::membership::{Peer, retry_delay};
 use crate::trust::Hearsay;
 
@@ -167,7 +167,7 @@ impl Neighbours {
             self.urgent.iter().filter(is_ready).chain(&self.needed).chain(retries).copied().collect();
         let mut peers = Vec::new();
         for key in keys {
-            if self.chosen.len().min(KEPT_DIALLED) + self.dials.len() >= MOST_DIALLED {
+            if self.chosen.len().min(KEPT_DIALLED) + self.dials.len() >= MAX_DIALLED {
                 break;
             }
             self.urgent.take_if(|urgent| *urgent == key);

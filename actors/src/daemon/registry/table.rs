@@ -15,7 +15,7 @@ use crate::kit::canonical;
 use crate::net::membership::{Peer, Why};
 
 /// Maximum number of remembered peers that are neither on the network nor linked.
-const MOST_GONE: usize = 1024;
+const MAX_GONE: usize = 1024;
 
 /// Everything known about one peer, except trust.
 #[derive(Clone, Debug, Default)]
@@ -130,7 +130,7 @@ impl RegistryTable {
         if !seen.is_present() {
             self.absent.insert((seen.changed, key));
         }
-        if self.absent.len() > MOST_GONE
+        if self.absent.len() > MAX_GONE
             && let Some((_, oldest)) = self.absent.pop_first()
         {
             self.seen.remove(&oldest);
@@ -184,7 +184,7 @@ mod tests {
             let now = start + std::time::Duration::from_millis(number.into());
             table.change(now, key(number), |seen| seen.performance = Some(1000));
         }
-        assert_eq!(table.iter().count(), MOST_GONE + 1);
+        assert_eq!(table.iter().count(), MAX_GONE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());
         assert!(table.get(&key(1)).is_none());
         assert_eq!(table.shown([key(7)].into(), 3), [0, 7, 2999].map(key).into());

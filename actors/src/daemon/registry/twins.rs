@@ -15,7 +15,7 @@ use crate::kit::rate_limit::StrangerLog;
 use crate::trust::{Obstacle, Standing};
 
 /// The maximum number of warnings in the status.
-const MOST_SHOWN: usize = 10;
+const MAX_SHOWN: usize = 10;
 
 /// What a warning rests on, the most urgent first. There is one warning for each, so trust bounds their number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,7 +59,7 @@ impl Twins {
     pub fn distrusted(&mut self, key: Fingerprint) {
         if let Some(Twin::OfPeer { hosts, .. }) = self.seen.remove(&Evidence::KeyOf(key)) {
             self.former.push_front((key, hosts));
-            self.former.truncate(MOST_SHOWN);
+            self.former.truncate(MAX_SHOWN);
         }
         self.seen.remove(&Evidence::WordOf(key));
     }
@@ -75,14 +75,14 @@ impl Twins {
             let advice = advice(key);
             Some(format!("key {old} was used in two places, {one} and {other}, and then {how}; {advice}"))
         });
-        own.into_iter().take(1).chain(others).map(warning).chain(replaced).take(MOST_SHOWN).collect()
+        own.into_iter().take(1).chain(others).map(warning).chain(replaced).take(MAX_SHOWN).collect()
     }
 }
 
 /// Returns warnings about replaced keys that are still on the network. Rotating deletes a key, so there was a copy.
 pub fn replaced_but_present(peers: &[PeerView]) -> impl Iterator<Item = String> {
     let present = peers.iter().filter(|peer| peer.replaced && peer.present && !peer.barred);
-    present.take(MOST_SHOWN).filter_map(|peer| {
+    present.take(MAX_SHOWN).filter_map(|peer| {
         let key = &peer.fingerprint;
         let how = peer.obstacle.as_ref()?;
         let address = peer.address.as_ref()?;

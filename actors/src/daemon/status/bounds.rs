@@ -12,9 +12,9 @@ pub const FULL_MESH: usize = 64;
 /// The number of mutual links that a daemon with more keys dials and keeps.
 pub const KEPT_DIALLED: usize = 8;
 /// The maximum number of its dialled links, with those that are not mutual yet.
-pub const MOST_DIALLED: usize = KEPT_DIALLED + 4;
+pub const MAX_DIALLED: usize = KEPT_DIALLED + 4;
 /// The maximum number of its accepted links: twice the average, so that few have to give way.
-const MOST_ACCEPTED: usize = 2 * KEPT_DIALLED;
+const MAX_ACCEPTED: usize = 2 * KEPT_DIALLED;
 
 /// The reason in Bye if a link gives way.
 pub const NO_ROOM: &str = "making room for another neighbour";
@@ -30,7 +30,7 @@ pub fn surplus(mut open: Vec<LinkId>, mutual: &BTreeSet<LinkId>, newest: Option<
     let (accepted, dialled): (Vec<_>, Vec<_>) =
         open.into_iter().partition(|link| matches!(link, LinkId::Accepted(_)));
     let (kept, silent): (Vec<_>, Vec<_>) = dialled.into_iter().partition(|link| mutual.contains(link));
-    let most_silent = MOST_DIALLED - kept.len().min(KEPT_DIALLED);
-    let places = [(accepted, MOST_ACCEPTED), (kept, KEPT_DIALLED), (silent, most_silent)];
+    let most_silent = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
+    let places = [(accepted, MAX_ACCEPTED), (kept, KEPT_DIALLED), (silent, most_silent)];
     places.into_iter().flat_map(|(links, most)| links.into_iter().rev().skip(most)).collect()
 }

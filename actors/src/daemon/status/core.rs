@@ -61,7 +61,7 @@ struct Dial {
 
 /// The links of one daemon.
 #[derive(Debug)]
-pub struct Core {
+pub struct StatusCore {
     own: Fingerprint,
     boot: Option<u64>,
     statement: Option<ByteBuf>,
@@ -84,7 +84,7 @@ pub struct Core {
     bounded: bool,
 }
 
-impl Core {
+impl StatusCore {
     /// Creates a core without links, for the daemon with this fingerprint and this boot in its Hello.
     pub fn new(own: Fingerprint, boot: Option<u64>) -> Self {
         Self {

@@ -1,10 +1,10 @@
 //! Single situations, each by name.
 
 use flotilla_messages::port::local::{LinkFailure, LinkView};
-use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, MOST_ISSUERS, Serial, StatusMessage};
+use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, MAX_ISSUERS, Serial, StatusMessage};
 use flotilla_messages::wire::Hello;
 
-use super::core::Core;
+use super::core::StatusCore;
 use super::effect::{Effect, Input, Twin};
 use super::simulation::{address, close_order, closed, key, statement};
 use crate::net::link::{Allowance, End, LinkId};
@@ -12,14 +12,15 @@ use crate::trust::TrustOrder;
 
 /// A core, with the effects of its last input.
 struct One {
-    core: Core,
+    core: StatusCore,
     effects: Vec<Effect>,
 }
 
 impl One {
     /// Creates the core with the lower or the higher of two keys.
     fn new(lower: bool) -> Self {
-        let mut one = Self { core: Core::new(key(if lower { 0 } else { 2 }), Some(1)), effects: Vec::new() };
+        let mut one =
+            Self { core: StatusCore::new(key(if lower { 0 } else { 2 }), Some(1)), effects: Vec::new() };
         one.input(Input::Order(TrustOrder::Own(statement(200))));
         one
     }
@@ -162,7 +163,7 @@ fn a_stranger_may_send_only_one_statement() {
 fn a_message_beyond_the_limits_ends_the_link() {
     let mut one = One::new(true);
     one.mutual(THEIRS);
-    let effects = one.says(THEIRS, StatusMessage::Want(vec![key(0); MOST_ISSUERS + 1]));
+    let effects = one.says(THEIRS, StatusMessage::Want(vec![key(0); MAX_ISSUERS + 1]));
     assert_eq!(closes(&effects), [THEIRS]);
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::Wanted { .. })));
 }

@@ -15,7 +15,7 @@ use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{Load, StatusMessage, WatchMessage};
 use flotilla_messages::wire::Hello;
 
-use super::core::Core;
+use super::core::StatusCore;
 use super::effect::{Effect, Input, Twin};
 use super::watching::Watching;
 use crate::daemon::{DaemonEvent, Route};
@@ -28,7 +28,7 @@ use crate::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
 
 /// The actor that keeps the links between daemons.
 pub struct StatusHandler {
-    core: Core,
+    core: StatusCore,
     watching: Watching,
     /// The links whose protocol version has [`WatchMessage`].
     watchable: BTreeSet<LinkId>,
@@ -171,7 +171,7 @@ impl StatusHandler {
         pairing: Recipient<LinkNews<StatusMessage>>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let core = Core::new(own, dialler.settings.hello.boot);
+        let core = StatusCore::new(own, dialler.settings.hello.boot);
         let listening = Some(listening);
         Self {
             core,

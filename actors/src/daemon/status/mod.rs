@@ -18,8 +18,8 @@ mod handler;
 mod simulation;
 mod watching;
 
-pub use bounds::{FULL_MESH, KEPT_DIALLED, MOST_DIALLED};
-pub use core::Core;
+pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
+pub use core::StatusCore;
 pub use effect::{Effect, Input, Twin};
 pub use handler::{
     BoundLinks, DialPeer, Doubt, GetActivities, GetListenerState, LinkReport, ListenerState, OwnActivity,

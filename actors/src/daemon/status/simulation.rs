@@ -10,7 +10,7 @@ use flotilla_messages::wire::Hello;
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
 
-use super::core::Core;
+use super::core::StatusCore;
 use super::effect::{Effect, Input};
 use crate::net::link::{Allowance, End, LinkId};
 use crate::trust::{Obstacle, TrustOrder};
@@ -84,7 +84,7 @@ struct Said {
 }
 
 struct Network {
-    cores: Vec<Core>,
+    cores: Vec<StatusCore>,
     trusts: [[bool; HOSTS]; HOSTS],
     connections: Vec<Connection>,
     said: [[Said; HOSTS]; HOSTS],
@@ -96,7 +96,7 @@ struct Network {
 impl Network {
     fn new(trusts: [[bool; HOSTS]; HOSTS]) -> Self {
         let mut network = Self {
-            cores: (0..HOSTS).map(|host| Core::new(key(host), None)).collect(),
+            cores: (0..HOSTS).map(|host| StatusCore::new(key(host), None)).collect(),
             trusts,
             connections: Vec::new(),
             said: Default::default(),

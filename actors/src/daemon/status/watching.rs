@@ -94,7 +94,7 @@ impl Watching {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::port::activity::{MOST_LISTED, RunProgress, Subject};
+    use flotilla_messages::port::activity::{MAX_LISTED, RunProgress, Subject};
 
     use super::*;
 
@@ -146,7 +146,7 @@ mod tests {
         watching.message(NOW, LINK, told(Activity { runs, ..busy(0) }));
         let runs = &look(&mut watching, NOW).0.neighbours[0].1.runs;
         let Subject { tree, suite } = &runs[0].subject;
-        assert_eq!((runs.len(), tree.len(), suite.as_str()), (MOST_LISTED, 32, r"\x1b[2J\n"));
+        assert_eq!((runs.len(), tree.len(), suite.as_str()), (MAX_LISTED, 32, r"\x1b[2J\n"));
     }
 
     #[test]

@@ -40,9 +40,9 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
 /// The interval at which the limits of a fetch are checked.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A piece is passed to the link only when at most this number of bytes wait to be sent.
-const MOST_UNSENT: usize = 2 << 20;
+const MAX_UNSENT: usize = 2 << 20;
 /// The maximum number of peers served at a time.
-pub const MOST_SERVED: usize = 4;
+pub const MAX_SERVED: usize = 4;
 
 /// The TLS configuration and the link settings for dialling other peers.
 #[derive(Clone)]
@@ -275,7 +275,7 @@ async fn give(
                 Ok(Err(error)) => return Err(error.to_string()),
                 Err(_) => return Err("internal error".into()),
             };
-            match timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MOST_UNSENT))).await {
+            match timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MAX_UNSENT))).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(_)) => return Err(gone),
                 Err(_) => return Err("it is not reading".into()),

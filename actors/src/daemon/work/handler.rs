@@ -15,13 +15,13 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::activity::{JobActivity, RunProgress};
 use flotilla_messages::port::local::Exclusion;
-use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
+use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use tokio::sync::oneshot;
 
 use super::actor::{DismissSession, GetJobActivity, ServedClient, SessionDeps, SessionInput, WorkSession};
 use super::admission::AdmissionPolicy;
-use super::fetch::{self, Dialler, MOST_SERVED};
+use super::fetch::{self, Dialler, MAX_SERVED};
 use super::input_store::{InputStore, StorePaths};
 use super::logbook::Logbook;
 use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
@@ -255,7 +255,7 @@ impl WorkHandler {
         let Some((&job, _)) = self.serving.iter().find(|(_, served)| is_named(&served.client)) else {
             return refuse(&link, NO_TICKET);
         };
-        if Rc::strong_count(&self.served) > MOST_SERVED {
+        if Rc::strong_count(&self.served) > MAX_SERVED {
             return refuse(&link, "too many peers are fetching from here");
         }
         actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), job, blobs, Rc::clone(&self.served)));
@@ -346,7 +346,7 @@ impl Handler<LinkNews<WorkMessage>> for WorkHandler {
                 && std::mem::take(is_silent)
             {
                 if let WorkMessage::Fetch { blobs, ticket } = message
-                    && blobs.len() <= MOST_FETCHED
+                    && blobs.len() <= MAX_FETCHED
                     && self.deps.trusted.contains(client.key)
                 {
                     session.do_send(DismissSession);

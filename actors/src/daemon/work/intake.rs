@@ -17,7 +17,7 @@ use crate::net::link::LinkId;
 /// The compressed bytes that may wait, for each client.
 const ROOM: usize = 6 << 20;
 /// The bytes that a pack counts as at least, which limits the number of tiny ones.
-const LEAST: usize = 64 << 10;
+const MIN_BYTES: usize = 64 << 10;
 
 /// The number of packs that are unpacked while an earlier one is written. Each takes up to 1 MiB. For large files,
 /// unpacking takes longer than writing, so it should be done while small ones are written.
@@ -42,7 +42,7 @@ impl Intake {
 
     /// Adds a pack, once there is room for it. It is dropped if the other end is gone.
     pub async fn add(self, pack: Pack) {
-        let size = pack.data.len().clamp(LEAST, ROOM) as u32;
+        let size = pack.data.len().clamp(MIN_BYTES, ROOM) as u32;
         if let Ok(permit) = self.room.acquire_many_owned(size).await {
             let _ = self.packs.send((pack, permit));
         }

@@ -15,7 +15,7 @@ use crate::execution::marker::RunId;
 use crate::execution::pool::ClientPaths;
 
 /// The maximum number of bytes kept of each stream, whatever the client requests: both streams fit in one frame.
-const MOST_OUTPUT: u64 = 3 << 19;
+const MAX_OUTPUT: u64 = 3 << 19;
 
 /// The directories of a job.
 #[derive(Clone, Debug)]
@@ -83,7 +83,7 @@ pub fn host_setup(
         scratch: place.tmp.join("flo").into(),
         env,
         builtin: settings.builtin.clone(),
-        output_cap: usize::try_from(packet.output_cap.min(MOST_OUTPUT)).unwrap_or(usize::MAX),
+        output_cap: usize::try_from(packet.output_cap.min(MAX_OUTPUT)).unwrap_or(usize::MAX),
         memory: packet.memory,
         client: Some(ClientPaths::of(&place.root, &place.tmp, &packet.client_root, elsewhere)),
         probes: native.map(|native| native.probes.clone()).unwrap_or_default(),

@@ -9,7 +9,7 @@ use flotilla_messages::{Fingerprint, Outcome, TestName};
 use crate::execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 
 /// The maximum number of tests of a job that the log names: mostly, one reason holds for all.
-const MOST_LOGGED: usize = 10;
+const MAX_LOGGED: usize = 10;
 
 /// Watches the events of a job host.
 #[derive(Debug, Default)]
@@ -50,13 +50,13 @@ impl Mishaps {
 
     /// There is no `name` if the obstacle came before the test's own process, as a setup command does.
     fn log(&mut self, client: Fingerprint, name: Option<&TestName>, reason: &str) {
-        if self.logged == MOST_LOGGED {
+        if self.logged == MAX_LOGGED {
             return;
         }
         self.logged += 1;
         let name = name.map_or_else(|| "a test".to_owned(), |name| untrusted_text(name.to_string(), SHORT));
         let last =
-            if self.logged == MOST_LOGGED { "; further tests of this job are only counted" } else { "" };
+            if self.logged == MAX_LOGGED { "; further tests of this job are only counted" } else { "" };
         log::warn!(target: "work", "cannot run {name} for {client}: {}{last}", untrusted_text(reason, LONG));
     }
 

@@ -12,9 +12,9 @@ use crate::execution::pool::LocalPool;
 /// The minimum length of the queue in seconds: several batches of news, each of which is a message and its answer.
 const MIN_QUEUE_SECONDS: f64 = 0.05;
 /// The maximum length of the queue in seconds: waiting leases must be withdrawn before another executor can run them.
-const MOST_AHEAD: f64 = 1.0;
+const MAX_AHEAD: f64 = 1.0;
 /// The maximum number of leases, however short the tests are: their cases take a few megabytes.
-const MOST_CREDIT: usize = 4096;
+const MAX_CREDIT: usize = 4096;
 /// The weight of a new test in the mean duration.
 const WEIGHT: f64 = 1.0 / 16.0;
 /// The number of tests after which the mean duration is used.
@@ -40,7 +40,7 @@ impl Pace {
 
     /// Leases have arrived after job slots were idle for lack of them.
     pub(super) fn starved(&mut self) {
-        // Limits the shift in `credit`, which reaches `MOST_AHEAD` at five.
+        // Limits the shift in `credit`, which reaches `MAX_AHEAD` at five.
         self.starved = (self.starved + 1).min(10);
     }
 
@@ -52,10 +52,10 @@ impl Pace {
             return least;
         }
         let rate = f64::from(slots) / self.length.max(1e-4);
-        let ahead = (MIN_QUEUE_SECONDS * f64::from(1 << self.starved)).min(MOST_AHEAD);
+        let ahead = (MIN_QUEUE_SECONDS * f64::from(1 << self.starved)).min(MAX_AHEAD);
         let wanted = f64::from(slots) + rate * ahead;
-        // At most `MOST_CREDIT`, so the cast does not saturate.
-        let wanted = (wanted.min(MOST_CREDIT as f64) as u32).max(least);
+        // At most `MAX_CREDIT`, so the cast does not saturate.
+        let wanted = (wanted.min(MAX_CREDIT as f64) as u32).max(least);
         let near = before >= least && wanted <= before + before / 2 && wanted >= before / 4;
         if near { before } else { wanted }
     }

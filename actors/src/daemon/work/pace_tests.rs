@@ -2,7 +2,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::Instant;
 
-use flotilla_messages::port::work::{MOST_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
 use flotilla_messages::{Captured, Exit, Judgement, Memory, Outcome, Output};
 
 use super::*;
@@ -146,7 +146,7 @@ impl Loop {
             let lease = |lease| RemoteLease { lease, case: case("a"), keep_output: false };
             let leases: Vec<_> = (self.next..self.next + count).map(lease).collect();
             self.next += count;
-            for leases in leases.chunks(MOST_LEASES) {
+            for leases in leases.chunks(MAX_LEASES) {
                 self.at(self.latency, Event::Said(WorkMessage::Assign(leases.to_vec())));
             }
         }
@@ -213,5 +213,5 @@ fn small_changes_of_credit_are_not_sent() {
         pace.took(Duration::from_secs(1));
     }
     assert_eq!(pace.credit(2, credit), 10);
-    assert_eq!(Pace { length: 0.0, samples: ENOUGH, starved: 10 }.credit(1000, 10), MOST_CREDIT as u32);
+    assert_eq!(Pace { length: 0.0, samples: ENOUGH, starved: 10 }.credit(1000, 10), MAX_CREDIT as u32);
 }

@@ -9,16 +9,16 @@ use std::num::NonZeroU16;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
-use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
+use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 
 use super::messages::ClientLoad;
 use crate::net::link::{KEY_NOT_TRUSTED, LinkId, SHUTTING_DOWN};
 
 /// How many later clients may pass one that waits.
-const MOST_PASSES: u8 = 4;
+const MAX_PASSES: u8 = 4;
 /// How many keys are remembered as having their inputs here.
-const MOST_RECENT: usize = 32;
+const MAX_RECENT: usize = 32;
 
 /// An input of the queue.
 #[derive(Debug)]
@@ -192,7 +192,7 @@ impl ClientQueue {
                 if let Some(key) = self.served(link).map(|serving| serving.key) {
                     self.recent.retain(|other| *other != key);
                     self.recent.push_front(key);
-                    self.recent.truncate(MOST_RECENT);
+                    self.recent.truncate(MAX_RECENT);
                 }
             }
             Input::SessionEnding(link) => {
@@ -254,7 +254,7 @@ impl ClientQueue {
             passed.passes -= 1;
             place -= 1;
         }
-        let passes = if is_preferred { 0 } else { MOST_PASSES };
+        let passes = if is_preferred { 0 } else { MAX_PASSES };
         self.waiting.insert(place, Waiting { link, key, passes, told: 0 });
     }
 
@@ -262,7 +262,7 @@ impl ClientQueue {
     fn message(&mut self, link: LinkId, message: WorkMessage, trusted: bool, effects: &mut Vec<Effect>) {
         let effect = match message {
             // This is not a client but a peer that fetches blobs.
-            WorkMessage::Fetch { blobs, ticket } if trusted && blobs.len() <= MOST_FETCHED => {
+            WorkMessage::Fetch { blobs, ticket } if trusted && blobs.len() <= MAX_FETCHED => {
                 Effect::Give { link, blobs, ticket }
             }
             WorkMessage::Done => Effect::Refuse { link, reason: "done" },

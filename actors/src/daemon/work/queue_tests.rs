@@ -114,7 +114,7 @@ fn one_that_fetches_leaves_the_queue_and_one_that_talks_out_of_turn_is_refused()
     assert!(effects.contains(&Effect::Refuse { link: link(2), reason }), "{effects:?}");
     let effects = bench.take(message(
         3,
-        WorkMessage::Fetch { blobs: vec![Digest([1; 32]); MOST_FETCHED + 1], ticket: Ticket::default() },
+        WorkMessage::Fetch { blobs: vec![Digest([1; 32]); MAX_FETCHED + 1], ticket: Ticket::default() },
         true,
     ));
     assert!(effects.contains(&Effect::Refuse { link: link(3), reason }), "{effects:?}");

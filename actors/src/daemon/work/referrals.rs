@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use flotilla_messages::inputs::Digest;
 
 /// The maximum number of fetches at a time.
-const MOST_AT_ONCE: u32 = 2;
+const MAX_AT_ONCE: u32 = 2;
 /// The maximum number of fetches of one job.
-const MOST_FETCHES: u32 = 32;
+const MAX_FETCHES: u32 = 32;
 /// After this many failed fetches, the client sends everything itself.
-const MOST_FAILURES: u32 = 3;
+const MAX_FAILURES: u32 = 3;
 
 /// The answer to an `Elsewhere`.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Referrals {
         if !blobs.iter().all(|blob| self.named.insert(*blob)) {
             return Referral::Refused("a second source of one blob");
         }
-        if self.running >= MOST_AT_ONCE || self.begun >= MOST_FETCHES || self.failed >= MOST_FAILURES {
+        if self.running >= MAX_AT_ONCE || self.begun >= MAX_FETCHES || self.failed >= MAX_FAILURES {
             return Referral::Declined;
         }
         self.begun += 1;
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn many_blobs_do_not_make_many_dials() {
         let blobs: Vec<_> = (0..200).map(|number| Digest([number; 32])).collect();
-        for (complete, most) in [(true, MOST_FETCHES), (false, MOST_FAILURES)] {
+        for (complete, most) in [(true, MAX_FETCHES), (false, MAX_FAILURES)] {
             let mut referrals = Referrals::default();
             let mut dials = 0;
             referrals.wanted(&blobs);

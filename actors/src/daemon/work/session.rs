@@ -21,7 +21,7 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    JudgedRun, MOST_NEWS, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
+    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
     WorkMessage,
 };
 use flotilla_messages::{Outcome, TestName};
@@ -38,7 +38,7 @@ use crate::execution::executor::LeaseResult;
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
-const MOST_ROUNDS: u32 = 200;
+const MAX_ROUNDS: u32 = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
@@ -328,7 +328,7 @@ impl Session {
     fn survey(&mut self, effects: &mut Vec<Effect>) {
         self.rounds += 1;
         self.until = None;
-        if self.rounds > MOST_ROUNDS {
+        if self.rounds > MAX_ROUNDS {
             return self.refuse("the inputs are still incomplete".into(), effects);
         }
         self.state = SessionState::Surveying;
@@ -348,7 +348,7 @@ impl Session {
 
     fn want(&mut self, missing: &[Digest], effects: &mut Vec<Effect>) {
         self.referrals.wanted(missing);
-        let wants = missing.chunks(MOST_WANTED).map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
+        let wants = missing.chunks(MAX_WANTED).map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
         effects.extend(wants);
     }
 
@@ -508,7 +508,7 @@ impl Session {
         batch.finished += usize::from(matches!(news, RemoteNews::Finished { .. }));
         batch.news.push(news);
         batch.bytes += bytes;
-        let full = batch.news.len() >= MOST_NEWS || batch.bytes >= NEWS_BYTES;
+        let full = batch.news.len() >= MAX_NEWS || batch.bytes >= NEWS_BYTES;
         // If too much credit were held back, this machine would run out of tests.
         let returns = batch.finished * 4 >= self.credit as usize;
         // If hardly any leases wait, the client has no more of them, or does not know that they are needed.

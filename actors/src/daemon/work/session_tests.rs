@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{
-    JudgedRun, MOST_LEASES, MOST_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
+    JudgedRun, MAX_LEASES, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
     WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
@@ -180,9 +180,9 @@ impl Bench {
 fn blobs_are_wanted_until_none_is_missing() {
     let mut bench = Bench::new();
     bench.said(signed());
-    let digests: Vec<_> = (0..MOST_WANTED + 1).map(|number| Digest::of(&number.to_be_bytes())).collect();
+    let digests: Vec<_> = (0..MAX_WANTED + 1).map(|number| Digest::of(&number.to_be_bytes())).collect();
     let want = |digests: &[Digest]| Effect::Send(WorkMessage::Want(digests.to_vec()));
-    let (first, last) = digests.split_at(MOST_WANTED);
+    let (first, last) = digests.split_at(MAX_WANTED);
     assert_eq!(bench.input(Input::Surveyed(digests.clone())), [want(first), want(last)]);
     assert_eq!(bench.said(WorkMessage::Pack(pack())), [Effect::Store(pack())]);
     assert_eq!(bench.input(Input::Stored { left: 1 }), []);
@@ -312,7 +312,7 @@ fn unexpected_messages_are_refused_with_a_reason() {
             WorkMessage::Ready { credit: 1 },
             WorkMessage::News(Vec::new()),
             WorkMessage::Refused { reason: String::new() },
-            WorkMessage::Withdraw(vec![1; MOST_LEASES + 1]),
+            WorkMessage::Withdraw(vec![1; MAX_LEASES + 1]),
         ];
         for (number, message) in messages.into_iter().enumerate() {
             let effects = make().said(message);

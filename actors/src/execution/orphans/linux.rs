@@ -9,7 +9,7 @@ use std::io;
 use std::sync::{Mutex, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::outcome::MOST_LEFT_BEHIND;
+use flotilla_messages::outcome::MAX_LEFT_BEHIND;
 use flotilla_messages::untrusted::NAME;
 use flotilla_messages::{LeftBehind, untrusted_text};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -100,7 +100,7 @@ impl Orphans {
         let all = list(&self.children).unwrap_or_default();
         let known = Instant::now() + EXEC_TIMEOUT;
         let of_lease = |pid: &Pid| !is_spared(pid) && self.mark_until(*pid, known) == Mark::Of(lease);
-        let left: Vec<Pid> = pids(&all).filter(of_lease).take(MOST_LEFT_BEHIND).collect();
+        let left: Vec<Pid> = pids(&all).filter(of_lease).take(MAX_LEFT_BEHIND).collect();
         let until = Instant::now() + ENDING;
         left.into_iter().filter(|pid| !ends_until(*pid, until)).filter_map(left_behind).collect()
     }

@@ -43,8 +43,8 @@ impl LocalPool {
     /// Returns the number of leases that a pool takes: one for each thread, plus a queue so that no thread waits for
     /// the scheduler.
     pub fn credit(jobs: NonZeroUsize) -> usize {
-        const LEAST_AHEAD: usize = 8;
-        jobs.get() + jobs.get().max(LEAST_AHEAD)
+        const MIN_AHEAD: usize = 8;
+        jobs.get() + jobs.get().max(MIN_AHEAD)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::execution::process::{FORK_SERVER, Launch, Launcher, Resident};
 /// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
 const FORKS: u32 = 256;
 /// If this number of processes have failed before any has completed a test, no more of that kind are started.
-const MOST_FAILURES: u32 = 5;
+const MAX_FAILURES: u32 = 5;
 
 /// The resident processes of one kind, at most one for each job slot.
 #[derive(Default)]
@@ -66,12 +66,12 @@ impl Residents {
     }
 
     pub(super) fn are_used(&self) -> bool {
-        self.failures.load(Relaxed) < MOST_FAILURES
+        self.failures.load(Relaxed) < MAX_FAILURES
     }
 
     /// Ends those that are idle, and starts no more.
     pub(super) fn end(&self) {
-        self.failures.store(MOST_FAILURES, Relaxed);
+        self.failures.store(MAX_FAILURES, Relaxed);
         self.kept().clear();
     }
 

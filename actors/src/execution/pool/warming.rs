@@ -11,9 +11,9 @@ use crate::execution::executor::LeaseId;
 use crate::execution::process::{Launch, Limits, StopSignal, Worker};
 
 /// A test that prints more bytes to a stream runs in a process of its own.
-const MOST_OUTPUT: usize = 64 << 10;
+const MAX_OUTPUT: usize = 64 << 10;
 /// So does one that takes longer: a hang would otherwise cost its time limit twice.
-const MOST_TIME: Duration = Duration::from_secs(10);
+const MAX_TIME: Duration = Duration::from_secs(10);
 
 /// Returns how a test runs warm, if it may here.
 pub(super) fn warm_run<'a>(case: &'a TestCase, control: &Control) -> Option<&'a WarmRun> {
@@ -36,7 +36,7 @@ pub(super) fn pass(
     let argv = case.argv_with(&warm.args, root, &setup.builtin, Some(&file));
     let marker = setup.run.value(lease);
     let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
-    let limits = Limits { timeout: case.timeout.min(MOST_TIME), grace: None, abort: false, cap: MOST_OUTPUT };
+    let limits = Limits { timeout: case.timeout.min(MAX_TIME), grace: None, abort: false, cap: MAX_OUTPUT };
     let run = |engine: &mut _| worker.run_warm(engine, &file, limits, stop_signal);
     let mut output =
         control.engines.with((scratch_dir.slot(), &setup.launcher, launch), warm.tests.get(), run)?;

@@ -10,7 +10,7 @@ use rustix::io::{Errno, ioctl_fionbio, read};
 use super::live_output::{LiveOutput, PrintedTo};
 
 /// How many bytes beyond the cap are read from a file at once.
-const MOST_BEHIND: u64 = 4 << 20;
+const MAX_BEHIND: u64 = 4 << 20;
 
 /// The result of reading from the pipe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,7 +150,7 @@ impl<'a> Stream<'a> {
 
     /// Reads what a file has gained. Does nothing for a pipe.
     ///
-    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MOST_BEHIND`] and the cap ahead, the
+    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MAX_BEHIND`] and the cap ahead, the
     /// bytes in between are counted but not read, so that reading never delays the deadline for long.
     pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
         let OutputSource::File(file) = &self.source else { return };
@@ -161,7 +161,7 @@ impl<'a> Stream<'a> {
         let cap = self.kept.cap as u64;
         self.read_file_until(size.min(cap.saturating_add(1)), buffer);
         if self.kept.total > cap {
-            self.kept.total = self.kept.total.max(size.saturating_sub(cap.saturating_add(MOST_BEHIND)));
+            self.kept.total = self.kept.total.max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
             self.read_file_until(size, buffer);
         }
         if let OutputSource::File(file) = &self.source
@@ -240,7 +240,7 @@ mod tests {
         let mut stream = Stream::new(OutputSource::File(file), 4, &mut read);
         stream.read_file(&mut [0; 4096]);
         assert_eq!(stream.finish(), Captured { bytes: b"abyz".to_vec(), total: (1 << 30) + 2, tail: 2 });
-        assert!(count < 2 * MOST_BEHIND, "{count}");
+        assert!(count < 2 * MAX_BEHIND, "{count}");
     }
 
     proptest! {

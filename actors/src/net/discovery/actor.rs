@@ -12,7 +12,9 @@ use super::sockets::Network;
 use super::udp_thread::{DatagramCounters, Received, UdpThread};
 use crate::kit::reactor_now;
 use crate::kit::shell::{Timed, Timer};
-use crate::net::membership::{Core, Counters, Destination, Effect, Forms, Input, Peer, Settings, Why};
+use crate::net::membership::{
+    Counters, Destination, Effect, Forms, Input, MembershipCore, Peer, Settings, Why,
+};
 
 /// Maximum number of good datagrams that may wait for the actor; further ones are dropped and counted.
 const MAILBOX: usize = 512;
@@ -170,7 +172,7 @@ pub enum DiscoveryError {
 
 /// The actor that finds peers and announces this host to them.
 pub struct Discovery {
-    core: Core,
+    core: MembershipCore,
     capacity: usize,
     /// The thread that owns the sockets; `None` once this host has left.
     udp_thread: Option<UdpThread>,
@@ -203,7 +205,7 @@ impl Discovery {
         let udp_thread =
             UdpThread::start(network, own_key, announced.boot, deliver).map_err(DiscoveryError::Sockets)?;
         let settings = Settings { own: Fingerprint::of(&own_key), static_peers, capacity };
-        let core = Core::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
+        let core = MembershipCore::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
         Ok(context.run(Self {
             core,
             capacity,

@@ -16,7 +16,7 @@ use flotilla_messages::wire::{Codec, EncodeError, Greeting, Hello, Limits, Packe
 use serde::Serialize;
 
 use super::connect::{Secured, Securing, dialled};
-use super::core::{Allowance, Core, Effect, Input, Timing};
+use super::core::{Allowance, Effect, Input, LinkCore, Timing};
 use super::end::{End, KEY_NOT_TRUSTED};
 use super::frame::{InboundFrame, NextRead, WireMessage};
 use super::gate::Slot;
@@ -127,7 +127,7 @@ pub struct SendMessage<M: WireMessage>(pub M);
 #[rtype(result = "usize")]
 pub struct WaitForCapacity(pub usize);
 
-/// Asks [`Core::is_overdue`].
+/// Asks [`LinkCore::is_overdue`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct IsOverdue;
@@ -177,7 +177,7 @@ pub struct Link<M: WireMessage> {
     address: Endpoint,
     settings: Rc<Settings>,
     admission: Admission,
-    core: Core,
+    core: LinkCore,
     codec: Codec,
     outgoing: Rc<Outgoing>,
     securing: Option<Securing>,
@@ -225,7 +225,7 @@ impl<M: WireMessage> Link<M> {
             id,
             address,
             admission,
-            core: Core::new(reactor_now(), settings.hello.versions, settings.timing),
+            core: LinkCore::new(reactor_now(), settings.hello.versions, settings.timing),
             codec: Codec::new(Limits::GREETING),
             settings,
             outgoing: Rc::default(),

@@ -57,7 +57,7 @@ pub enum Allowance {
 /// An input of the link's state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Time has passed; see [`Core::deadline`].
+    /// Time has passed; see [`LinkCore::deadline`].
     Time,
     /// The TLS handshake succeeded.
     Secured(Allowance),
@@ -145,13 +145,13 @@ struct Up {
 
 /// The state machine of one link.
 #[derive(Clone, Debug)]
-pub struct Core {
+pub struct LinkCore {
     versions: Versions,
     timing: Timing,
     state: LinkState,
 }
 
-impl Core {
+impl LinkCore {
     /// Creates the core of a link that is dialled or accepted at `now`. `versions` are the protocol versions of this
     /// end.
     pub fn new(now: Instant, versions: Versions, timing: Timing) -> Self {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::wire::{Hello, Refused, Versions};
 use proptest::prelude::*;
 
-use super::core::{Allowance, Core, Effect, Input, Timing};
+use super::core::{Allowance, Effect, Input, LinkCore, Timing};
 use super::end::{End, Stage};
 
 const OURS: Versions = Versions { oldest: 2, newest: 3 };
@@ -17,13 +17,13 @@ fn hello(oldest: u16, newest: u16) -> Hello {
 /// A core with its start time.
 struct Life {
     start: Instant,
-    core: Core,
+    core: LinkCore,
 }
 
 impl Life {
     fn new() -> Self {
         let start = Instant::now();
-        Self { start, core: Core::new(start, OURS, Timing::default()) }
+        Self { start, core: LinkCore::new(start, OURS, Timing::default()) }
     }
 
     /// Creates a core whose link is up since second 0.
@@ -219,7 +219,7 @@ proptest! {
         steps in prop::collection::vec((0..1500_u64, input()), 0..80),
     ) {
         let mut now = Instant::now();
-        let mut core = Core::new(now, OURS, Timing::default());
+        let mut core = LinkCore::new(now, OURS, Timing::default());
         let mut greeted = false;
         let mut up = false;
         let mut over = false;
@@ -284,7 +284,7 @@ proptest! {
     #[test]
     fn a_silent_peer_is_always_given_up(steps in prop::collection::vec((0..900_u64, input()), 0..40)) {
         let mut now = Instant::now();
-        let mut core = Core::new(now, OURS, Timing::default());
+        let mut core = LinkCore::new(now, OURS, Timing::default());
         let mut effects = Vec::new();
         for (millis, input) in steps {
             now += Duration::from_millis(millis);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  Link::dial ─┐                               ┌─▶ owner: LinkNews (Up, Message, ..., Ended)
-//!              ├─▶ connect ─▶ Link ◀──▶ Core   │
+//!              ├─▶ connect ─▶ Link ◀──▶ LinkCore   │
 //!  listen ─────┘              │  ▲ └───────────┘
 //!   (gate)           outgoing ▼  │ InboundFrame
 //!                            pump ◀──▶ the peer's
@@ -58,7 +58,7 @@ pub use actor::{
 };
 pub use connect::ByteStream;
 pub(crate) use connect::{broke, dialled};
-pub use core::{Allowance, Core, Effect, Input, Timing};
+pub use core::{Allowance, Effect, Input, LinkCore, Timing};
 pub use end::{End, KEY_NOT_TRUSTED, KEY_REPLACED, SHUTTING_DOWN, Stage, words_of_peer};
 pub use frame::WireMessage;
 pub use gate::{Occupancy, Quotas, RefusedConnection};

@@ -25,7 +25,7 @@ pub const WORKER: &str = "flotilla-worker";
 /// The runner's answer.
 const BEGIN: u8 = b'\n';
 /// The maximum number of bytes that are skipped before a line of ours.
-const MOST_NOISE: u64 = 1 << 20;
+const MAX_NOISE: u64 = 1 << 20;
 
 impl<M: WireMessage> Link<M> {
     /// Starts a link over a stream after the greeting. Both ends count as [`Identity::anonymous`].
@@ -74,7 +74,7 @@ pub async fn find_line<'w>(
     stream: &mut (impl AsyncBufRead + Unpin),
     words: &[&'w str],
 ) -> Result<(&'w str, String), Vec<u8>> {
-    let mut stream = stream.take(MOST_NOISE);
+    let mut stream = stream.take(MAX_NOISE);
     let mut read = Vec::new();
     loop {
         let start = read.len();

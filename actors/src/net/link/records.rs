@@ -9,7 +9,7 @@ use std::time::Instant;
 use flotilla_messages::Fingerprint;
 
 use crate::kit::rate_limit::StrangerLog;
-use crate::trust::MOST_TRUSTED;
+use crate::trust::MAX_TRUSTED;
 
 /// The records of all links of a program. Clones share them, so that a link on one port keeps places on the others.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl LinkRecords {
         let linked = &mut self.0.borrow_mut().linked;
         linked.retain(|(other, _)| *other != key);
         linked.push_front((key, address.to_canonical()));
-        linked.truncate(MOST_TRUSTED);
+        linked.truncate(MAX_TRUSTED);
     }
 
     /// Whether a key that is still trusted had its last link at this address.

@@ -12,9 +12,9 @@ use super::table::{Entry, PeerTable};
 
 /// With more proven peers than this, no peer replies to an announcement that went to all: together the peers announce
 /// often enough, and replies from all of them would be a storm.
-const MOST_TO_REPLY: usize = 20;
+const MAX_TO_REPLY: usize = 20;
 /// Maximum number of replies that may wait. More requests than this are an attack or a storm.
-const MOST_REPLIES: usize = 64;
+const MAX_REPLIES: usize = 64;
 /// Minimum time between two replies to one key.
 const REPLY_PAUSE: Duration = Duration::from_secs(4);
 /// Maximum random delay of a reply to an announcement that went to all, so that the replies of many peers do not
@@ -27,7 +27,7 @@ const FIRST_ANNOUNCE: Duration = Duration::from_millis(200);
 /// Minimum time between announcements that report a change.
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of dials at a time: a flood of identities must not become a flood of connections.
-const MOST_DIALS: usize = 16;
+const MAX_DIALS: usize = 16;
 /// The wait after the first failed dial; each further failure doubles it.
 const FIRST_RETRY: Duration = Duration::from_secs(5);
 /// Maximum wait after a failed dial.
@@ -90,7 +90,7 @@ pub enum Input {
     OwnChanged,
     /// Announcements are sent to this address by unicast from now on, too.
     AddStaticPeer(SocketAddr),
-    /// Only time has passed; see [`Core::deadline`].
+    /// Only time has passed; see [`MembershipCore::deadline`].
     Tick,
     /// This host leaves the network.
     Stop,
@@ -184,7 +184,7 @@ struct PlannedReply {
 
 /// The state machine of membership, without sockets and clock.
 #[derive(Debug)]
-pub struct Core {
+pub struct MembershipCore {
     settings: Settings,
     random: fastrand::Rng,
     table: PeerTable,
@@ -199,7 +199,7 @@ pub struct Core {
     counters: Counters,
 }
 
-impl Core {
+impl MembershipCore {
     /// Creates a core that knows no peers. Its first announcement comes within 0.2 s.
     pub fn new(settings: Settings, now: Instant, mut random: fastrand::Rng) -> Self {
         let next_announce = Some(now + part(FIRST_ANNOUNCE, &mut random));
@@ -431,8 +431,8 @@ impl Core {
     /// Plans a reply, unless there was one recently.
     fn reply(&mut self, now: Instant, fingerprint: Fingerprint, reply: PlannedReply) {
         let direct = reply.direct;
-        let suppressed = !direct && self.table.count_proven() > MOST_TO_REPLY;
-        if suppressed || self.next_announce.is_none() || self.replies.len() >= MOST_REPLIES {
+        let suppressed = !direct && self.table.count_proven() > MAX_TO_REPLY;
+        if suppressed || self.next_announce.is_none() || self.replies.len() >= MAX_REPLIES {
             return;
         }
         let delay = part(if direct { DIRECT_REPLY_DELAY } else { REPLY_DELAY }, &mut self.random);
@@ -506,7 +506,7 @@ impl Core {
             && first.key().0 <= now
         {
             let PlannedReply { to, direct, forms } = first.remove();
-            if direct || self.table.count_proven() <= MOST_TO_REPLY {
+            if direct || self.table.count_proven() <= MAX_TO_REPLY {
                 effects.push(Effect::Send {
                     to: Destination::One(to),
                     kind: DatagramKind::Reply,
@@ -550,7 +550,7 @@ impl Core {
     }
 
     fn dial(&mut self, effects: &mut Vec<Effect>) {
-        while self.table.count_dialling() < MOST_DIALS
+        while self.table.count_dialling() < MAX_DIALS
             && let Some(fingerprint) = self.table.first_waiting()
         {
             let peer = self.table.change(fingerprint, |entry| {

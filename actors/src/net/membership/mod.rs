@@ -20,5 +20,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use core::{Core, Counters, Destination, Effect, Forms, Input, Settings, Way, Why, retry_delay};
+pub use core::{
+    Counters, Destination, Effect, Forms, Input, MembershipCore, Settings, Way, Why, retry_delay,
+};
 pub use peer::{Contact, Peer};

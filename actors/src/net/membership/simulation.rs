@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use flotilla_messages::datagram::DATAGRAM_SIZE;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, Presence};
 
-use super::{Core, Destination, Effect, Input, Settings, Way};
+use super::{Destination, Effect, Input, MembershipCore, Settings, Way};
 
 /// Size of the IPv4 and UDP headers, in bytes.
 const HEADERS: usize = 28;
 const ON_THE_WIRE: usize = DATAGRAM_SIZE + HEADERS;
 
 struct Group {
-    cores: Vec<Core>,
+    cores: Vec<MembershipCore>,
     sequences: Vec<u64>,
     begun: Instant,
     /// When each peer is due to wake up.
@@ -56,9 +56,9 @@ impl Group {
         let begun = Instant::now();
         let core = |n| {
             let settings = Settings { own: name(n), static_peers: Vec::new(), capacity: 4096 };
-            Core::new(settings, begun, fastrand::Rng::with_seed(n as u64))
+            MembershipCore::new(settings, begun, fastrand::Rng::with_seed(n as u64))
         };
-        let cores: Vec<Core> = (0..size).map(core).collect();
+        let cores: Vec<MembershipCore> = (0..size).map(core).collect();
         let wakes = cores.iter().enumerate().filter_map(|(n, core)| Some((core.deadline()?, n))).collect();
         let zeros = vec![0; size];
         Self { cores, begun, sequences: vec![0; size], wakes, sent: zeros.clone(), received: zeros }
@@ -137,7 +137,7 @@ fn a_few_peers_find_each_other_within_two_seconds() {
 fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
     let begun = Instant::now();
     let settings = Settings { own: name(0), static_peers: Vec::new(), capacity: 12_000 };
-    let mut core = Core::new(settings, begun, fastrand::Rng::with_seed(7));
+    let mut core = MembershipCore::new(settings, begun, fastrand::Rng::with_seed(7));
     let mut at = |seconds, input| {
         let mut effects = Vec::new();
         core.handle(begun + Duration::from_secs(seconds), input, &mut effects);

@@ -14,7 +14,7 @@ const MISSED: u32 = 3;
 /// How long a peer that is gone is remembered, so that its old datagrams are recognized as replays.
 const REMEMBERED: Duration = Duration::from_secs(600);
 /// Maximum number of addresses kept for a peer. A host with more addresses can be reached at one of these.
-const MOST_ADDRESSES: usize = 4;
+const MAX_ADDRESSES: usize = 4;
 
 /// A peer, with the fields that only the core needs.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl Entry {
         let max_silence = self.max_silence();
         self.addresses.retain(|(known, heard)| *known != address && *heard + max_silence > now);
         self.addresses.insert(0, (address, now));
-        self.addresses.truncate(MOST_ADDRESSES);
+        self.addresses.truncate(MAX_ADDRESSES);
         !known
     }
 
@@ -87,7 +87,7 @@ impl Entry {
             *heard = now;
             return false;
         }
-        let room = self.addresses.len() < MOST_ADDRESSES;
+        let room = self.addresses.len() < MAX_ADDRESSES;
         if room {
             self.addresses.push((address, now));
         }

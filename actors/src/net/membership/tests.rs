@@ -57,7 +57,7 @@ fn seconds(seconds: u64) -> Duration {
 
 /// A host, whose times are those since it began.
 struct Host {
-    core: Core,
+    core: MembershipCore,
     begun: Instant,
 }
 
@@ -69,7 +69,7 @@ impl Host {
     fn with_static_peers(capacity: usize, static_peers: Vec<SocketAddr>) -> Self {
         let settings = Settings { own: name(OWN), static_peers, capacity };
         let begun = Instant::now();
-        Self { core: Core::new(settings, begun, fastrand::Rng::with_seed(7)), begun }
+        Self { core: MembershipCore::new(settings, begun, fastrand::Rng::with_seed(7)), begun }
     }
 
     fn at(&mut self, now: Duration, input: Input) -> Vec<Effect> {

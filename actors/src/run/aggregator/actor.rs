@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, WrapFuture};
 use flotilla_messages::{Cases, Event, EventKind};
 
-use super::core::{Core, VerdictPolicy};
+use super::core::{AggregatorCore, VerdictPolicy};
 use super::message::{AggregatorMsg, Pause};
 use super::progress::Moment;
 use super::reporter::{Reporter, Reporters};
@@ -18,7 +18,7 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Counts verdicts and passes events to every reporter.
 pub struct ResultAggregator {
-    core: Core,
+    core: AggregatorCore,
     cases: Arc<dyn Cases>,
     reporters: Reporters,
     /// Emptied after each message; kept for its allocation.
@@ -37,7 +37,7 @@ impl ResultAggregator {
         watch: DeathWatch<RunEvent>,
     ) -> Self {
         Self {
-            core: Core::new(policy, Instant::now()),
+            core: AggregatorCore::new(policy, Instant::now()),
             cases,
             reporters: Reporters::new(reporters),
             events: Vec::new(),

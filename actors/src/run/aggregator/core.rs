@@ -25,7 +25,7 @@ pub struct VerdictPolicy {
 }
 
 /// The state machine of the aggregator.
-pub struct Core {
+pub struct AggregatorCore {
     policy: VerdictPolicy,
     last_verdict: Instant,
     progress: Progress,
@@ -36,7 +36,7 @@ pub struct Core {
     done: bool,
 }
 
-impl Core {
+impl AggregatorCore {
     /// Creates the core of a run that began at `begun`.
     pub fn new(policy: VerdictPolicy, begun: Instant) -> Self {
         let progress = Progress::new(begun);
@@ -232,13 +232,13 @@ mod tests {
         LeaseResult::Judged(Box::new(Judged::of(case, output, Judgement { outcome, why: None })))
     }
 
-    fn handled(core: &mut Core, message: AggregatorMsg) -> Vec<Event> {
+    fn handled(core: &mut AggregatorCore, message: AggregatorMsg) -> Vec<Event> {
         let mut events = Vec::new();
         core.handle(Moment::now(), message, &mut events);
         events
     }
 
-    fn verdict(core: &mut Core, test: u64, ending: LeaseResult) -> Vec<Event> {
+    fn verdict(core: &mut AggregatorCore, test: u64, ending: LeaseResult) -> Vec<Event> {
         let test = CaseId(test);
         let earlier = Vec::new();
         handled(core, AggregatorMsg::Verdict { test, attempt: attempt(1, ending), earlier, refuted: None })
@@ -255,7 +255,7 @@ mod tests {
         }
     }
 
-    fn summary(core: &mut Core) -> Summary {
+    fn summary(core: &mut AggregatorCore) -> Summary {
         match handled(core, AggregatorMsg::Over { not_run: Vec::new(), all_found: true }).pop() {
             Some(Event { kind: EventKind::RunFinished(end), .. }) => end.summary,
             other => panic!("no summary: {other:?}"),
@@ -263,7 +263,7 @@ mod tests {
     }
 
     /// Starts a test on this machine and one on a peer, each with a deadline of 30 s, two seconds apart.
-    fn started(core: &mut Core, begun: Moment) {
+    fn started(core: &mut AggregatorCore, begun: Moment) {
         for (test, place) in [(1, Place::Local), (2, Place::Peer("bob".into()))] {
             let id = CaseId(test);
             let timeout = Duration::from_secs(30);
@@ -272,7 +272,7 @@ mod tests {
         }
     }
 
-    fn slow(core: &mut Core, now: Moment) -> Vec<String> {
+    fn slow(core: &mut AggregatorCore, now: Moment) -> Vec<String> {
         let mut events = Vec::new();
         core.tick(now, &mut events);
         let name = |event: Event| match event.kind {
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn a_test_is_reported_once_after_a_third_of_its_deadline() {
         let begun = Moment::now();
-        let mut core = Core::new(VerdictPolicy::default(), begun.instant);
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
         assert_eq!(slow(&mut core, begun.after(9)), [""; 0]);
         assert_eq!(slow(&mut core, begun.after(10)), ["1"]);
@@ -298,7 +298,7 @@ mod tests {
     fn a_test_that_has_left_its_peer_is_not_slow_there() {
         let begun = Moment::now();
         for (runs_on, slow_on) in [(None, None), (Some(Place::Local), Some(Place::Local))] {
-            let mut core = Core::new(VerdictPolicy::default(), begun.instant);
+            let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
             started(&mut core, begun);
             handled(&mut core, AggregatorMsg::Left { test: CaseId(2), runs_on });
             assert_eq!(slow(&mut core, begun.after(10)), ["1"]);
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn the_time_of_a_pause_does_not_count_on_this_machine() {
         let begun = Moment::now();
-        let mut core = Core::new(VerdictPolicy::default(), begun.instant);
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
         core.handle(begun.after(8), AggregatorMsg::Resumed(Duration::from_secs(5)), &mut Vec::new());
         assert_eq!(slow(&mut core, begun.after(14)), ["2"]);
@@ -325,7 +325,7 @@ mod tests {
     #[test]
     fn the_output_so_far_is_shown_of_tests_on_this_machine() {
         let begun = Moment::now();
-        let mut core = Core::new(VerdictPolicy::default(), begun.instant);
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
         // Number 7 has ended meanwhile.
         let outputs = vec![(CaseId(7), b"old".to_vec()), (CaseId(1), b"text".to_vec())];
@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn nothing_follows_the_end() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         assert_eq!(verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass)).len(), 1);
         assert_eq!(summary(&mut core).counts, Counts { expected: 1, ..Counts::default() });
         assert_eq!(verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Pass)), []);
@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_test_that_could_not_run_is_never_as_expected() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let mut case = fake::case(CaseId(1), &["true"]);
         case.expectation = Expectation { outcomes: vec![Outcome::Fail], reason: None, doubt: None };
         let failed = LeaseResult::Failed(Box::new(Failed::of(case, "no file".into())));
@@ -360,18 +360,18 @@ mod tests {
 
     #[test]
     fn expected_outcomes_lose_their_text_and_unexpected_ones_keep_it() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let text = |effects: &[Event]| report(effects).output.as_ref().unwrap().stdout.bytes.len();
         assert_eq!(text(&verdict(&mut core, 1, judged(Outcome::Fail, Outcome::Fail))), 0);
         assert_eq!(text(&verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Fail))), 4);
         let keep = VerdictPolicy { keep_passing_output: true, ..VerdictPolicy::default() };
-        let mut core = Core::new(keep, Instant::now());
+        let mut core = AggregatorCore::new(keep, Instant::now());
         assert_eq!(text(&verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass))), 4);
     }
 
     #[test]
     fn a_peer_that_differs_is_named_before_the_result() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let attempt = attempt(2, judged(Outcome::Pass, Outcome::Pass));
         let test = CaseId(1);
         let refuted = Some(Box::new(Attempt { place: Place::Peer("bob".into()), ..attempt.clone() }));
@@ -387,8 +387,10 @@ mod tests {
     fn a_test_that_passes_when_run_again_is_flaky_and_keeps_all_it_printed() {
         let fail = |number| attempt(number, judged(Outcome::Fail, Outcome::Pass));
         for (flaky_fails, code) in [(false, 0), (true, 1)] {
-            let mut core =
-                Core::new(VerdictPolicy { flaky_fails, ..VerdictPolicy::default() }, Instant::now());
+            let mut core = AggregatorCore::new(
+                VerdictPolicy { flaky_fails, ..VerdictPolicy::default() },
+                Instant::now(),
+            );
             let test = CaseId(1);
             let effects = handled(&mut core, AggregatorMsg::Rerun { test, attempt: fail(1) });
             assert!(
@@ -412,7 +414,7 @@ mod tests {
 
     #[test]
     fn expected_failures_and_unexpected_passes_are_counted_apart() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         core.set_skipped(9);
         for (test, outcome, expected) in [
             (1, Outcome::Pass, Outcome::Pass),
@@ -431,7 +433,7 @@ mod tests {
     #[test]
     fn a_run_without_a_verdict_lasts_until_its_end() {
         let begun = Instant::now();
-        let mut core = Core::new(VerdictPolicy::default(), begun);
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun);
         let now = Moment { instant: begun + Duration::from_secs(2), at: std::time::SystemTime::UNIX_EPOCH };
         let mut events = Vec::new();
         core.handle(now, AggregatorMsg::Over { not_run: vec![CaseId(1)], all_found: true }, &mut events);
@@ -442,14 +444,14 @@ mod tests {
 
     #[test]
     fn a_machine_that_was_unable_gives_no_verdict() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         assert_eq!(verdict(&mut core, 1, LeaseResult::Unable { reason: "disk full".into() }), []);
         assert_eq!(summary(&mut core).counts, Counts::default());
     }
 
     #[test]
     fn the_summary_of_a_run_that_stops_has_the_reason_and_what_ended_after_it() {
-        let mut core = Core::new(VerdictPolicy::default(), Instant::now());
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         verdict(&mut core, 1, judged(Outcome::Timeout, Outcome::Pass));
         verdict(&mut core, 2, judged(Outcome::Crash, Outcome::Pass));
         let stopping = EventKind::Stopping(StopReason::TooManyFailures(2));

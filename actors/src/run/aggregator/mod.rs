@@ -15,7 +15,7 @@ mod progress;
 mod reporter;
 
 pub use actor::ResultAggregator;
-pub use core::{Core, VerdictPolicy};
+pub use core::{AggregatorCore, VerdictPolicy};
 pub use message::{AggregatorMsg, Attempt, Pause};
 pub use progress::{Moment, Progress};
 pub use reporter::Reporter;

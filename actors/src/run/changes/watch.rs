@@ -21,7 +21,7 @@ use crate::run::aggregator::AggregatorMsg;
 use crate::run::scheduler::Stop;
 
 /// The maximum number of inputs that get a notice: another branch changes thousands.
-const MOST_NAMED: usize = 20;
+const MAX_NAMED: usize = 20;
 /// The pause between two looks at the engines.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The number of inputs that are looked at after each pause, in turn: some milliseconds of work.
@@ -212,13 +212,13 @@ impl InputWatch {
 
     fn input_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
         file.has_changed(since, |what| match self.changes.fetch_add(1, Ordering::Relaxed) {
-            ..MOST_NAMED => {
+            ..MAX_NAMED => {
                 self.notice(format!(
                     "{} {what} during the run; peers that have the scanned content run that",
                     self.name(file)
                 ));
             }
-            MOST_NAMED => self.notice("more inputs have changed; only the verdicts name them".into()),
+            MAX_NAMED => self.notice("more inputs have changed; only the verdicts name them".into()),
             _ => {}
         })
     }

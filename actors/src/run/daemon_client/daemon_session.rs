@@ -8,7 +8,7 @@ use actix::{Message, Recipient};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::RunProgress;
 use flotilla_messages::port::local::{
-    Answer, Exclusion, LONGEST_TEXT, MOST_DURATIONS, PeerView, Question, TestDuration,
+    Answer, Exclusion, LONGEST_TEXT, MAX_DURATIONS, PeerView, Question, TestDuration,
 };
 use flotilla_messages::untrusted::untrusted_text;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -135,7 +135,7 @@ impl DaemonSession {
 
     /// Reports the durations that tests had under `configuration`.
     pub fn inform_durations(&self, configuration: &str, tests: &[TestDuration]) {
-        for tests in tests.chunks(MOST_DURATIONS) {
+        for tests in tests.chunks(MAX_DURATIONS) {
             let configuration = configuration.to_owned();
             let tests = tests.to_vec();
             self.request(Request::SendMessage(Question::InformDurations { configuration, tests }));

@@ -24,7 +24,7 @@ const WAIT: Duration = Duration::from_secs(3);
 /// Maximum wait for the history thread's messages if no test ran.
 const NOTHING_NOTED: Duration = Duration::from_millis(10);
 /// Maximum number of verdicts that wait for a locked file; further ones are lost.
-const MOST_WAITING: usize = 100_000;
+const MAX_WAITING: usize = 100_000;
 /// Maximum number of durations kept for the daemon.
 const MAX_DURATIONS: usize = 1_000_000;
 
@@ -351,7 +351,7 @@ impl HistoryThread {
         if self.given_up {
             return;
         }
-        let room = MOST_WAITING.saturating_sub(self.waiting.len());
+        let room = MAX_WAITING.saturating_sub(self.waiting.len());
         self.lost += noted.len().saturating_sub(room) as u64;
         self.waiting.extend(noted.into_iter().take(room));
         // Not for each batch: finding out that the file is locked takes a while.

@@ -19,7 +19,7 @@ use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint, PeerNews, PeerPart};
 
 use self::early_links::EarlyLinks;
-use super::core::{Core, Effect, Input};
+use super::core::{Effect, Input, PeersCore};
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::content::inputs::{StatCache, Tree, scan_in_batches};
 use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
@@ -66,7 +66,7 @@ pub(in crate::run) struct Peers {
     /// The terms of the job for all peers, once the inputs are known.
     job: Option<Rc<JobTerms>>,
     rescans: Rescans,
-    core: Core,
+    core: PeersCore,
     /// The latest proxy of each peer, by the peer's number, while the peer has one.
     proxies: BTreeMap<usize, Addr<PeerProxy>>,
     /// The number of the peer that each executor is or was. A peer that returns is a new executor.
@@ -142,7 +142,7 @@ impl Peers {
         Self {
             dialler: dialler(&peers),
             limits: PeerLimits { output_cap: options.output_cap, timeout: peers.timeout },
-            core: Core::new(idle_local_executor.is_some(), peers.infra_wait),
+            core: PeersCore::new(idle_local_executor.is_some(), peers.infra_wait),
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
             options: peers,
             packet,

@@ -24,7 +24,7 @@ use crate::run::scheduler::Candidates;
 
 /// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
 /// machine for its copy.
-pub(super) const FEWEST: usize = 4;
+pub(super) const MIN_PEERS: usize = 4;
 /// The first pause before a peer is dialled again; each further one is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// The longest pause.
@@ -34,14 +34,14 @@ pub(super) const STEADY: Duration = Duration::from_secs(10);
 /// For this long after a peer has left, it is most likely restarting, and the pauses do not grow.
 const RESTARTING: Duration = Duration::from_secs(60);
 /// If nothing else runs tests and no peer has ever joined, a peer is dialled this many more times: for about seven seconds.
-pub(super) const MOST_DIALS_ALONE: u32 = 4;
+pub(super) const MAX_DIALS_ALONE: u32 = 4;
 /// If nothing else runs tests, a peer is given up once it has joined and left this often in a row without a result.
 /// That is more than it takes to find a test that kills it.
-pub(super) const MOST_FRUITLESS_JOINS: u32 = 16;
+pub(super) const MAX_FRUITLESS_JOINS: u32 = 16;
 /// A job that dies may have shown which test kills it. So this many in a row count as results, and make no pause longer.
-pub(super) const MOST_DEAD_JOBS: u32 = 200;
+pub(super) const MAX_DEAD_JOBS: u32 = 200;
 /// A peer is given up if inputs change under more of its transfers in a row than this.
-pub(super) const MOST_RESCANS: u32 = 3;
+pub(super) const MAX_RESCANS: u32 = 3;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ pub enum Input {
     /// The inputs are known: use these peers, the first ones first.
     Begin(Vec<Target>),
     /// The remaining tests are worth this many peers besides those that have joined. Due regularly while
-    /// [`Core::has_reserve`].
+    /// [`PeersCore::has_reserve`].
     Wanted(usize),
     /// The daemon reports that this peer can be used since now, or that it has another address since now.
     Usable(Target),
@@ -211,7 +211,7 @@ struct ProxyEnd {
 
 /// The peers of one run.
 #[derive(Debug)]
-pub struct Core {
+pub struct PeersCore {
     peers: Vec<RunPeer>,
     /// True if only peers run tests.
     alone: bool,
@@ -235,7 +235,7 @@ pub struct Core {
     over: bool,
 }
 
-impl Core {
+impl PeersCore {
     /// Creates the core. `alone` is true if no tests run on this machine; the run then ends `wait` after its last peer
     /// has left.
     pub fn new(alone: bool, wait: Duration) -> Self {
@@ -293,7 +293,7 @@ impl Core {
                 }
             }
             Input::JobDied(peer) => {
-                if let Some(peer) = self.peers.get_mut(peer).filter(|peer| peer.dead_jobs < MOST_DEAD_JOBS) {
+                if let Some(peer) = self.peers.get_mut(peer).filter(|peer| peer.dead_jobs < MAX_DEAD_JOBS) {
                     peer.fruitless_joins = 0;
                     peer.dials = 0;
                     peer.dead_jobs = peer.dead_jobs + 1;
@@ -471,7 +471,7 @@ impl Core {
         };
         // The proxy may have ended before it learnt of that.
         let trusted = !key.is_some_and(|key| self.distrusted.contains(&key));
-        if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MOST_RESCANS {
+        if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MAX_RESCANS {
             peer.state = PeerState::Pausing;
             peer.rescans = peer.rescans + 1;
             effects.push(Effect::Notice(format!("{name} gets the inputs as they are now: {reason}")));
@@ -492,8 +492,8 @@ impl Core {
         // The daemon vouches for a peer with a key, but notices an outage only after seconds. Without this, one failed
         // dial to each peer would end the run.
         let is_vouched_for = !seen && has_nobody && key.is_some();
-        let is_absent = has_nobody && time_left.map_or(peer.dials > MOST_DIALS_ALONE, |left| left.is_zero());
-        let enough = self.alone && (is_absent || peer.fruitless_joins >= MOST_FRUITLESS_JOINS);
+        let is_absent = has_nobody && time_left.map_or(peer.dials > MAX_DIALS_ALONE, |left| left.is_zero());
+        let enough = self.alone && (is_absent || peer.fruitless_joins >= MAX_FRUITLESS_JOINS);
         if again && (seen || is_vouched_for) && !enough {
             peer.state = PeerState::Pausing;
             let restarting = !joined && peer.left.as_ref().is_some_and(|(then, _)| since(*then) < RESTARTING);

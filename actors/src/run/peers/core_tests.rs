@@ -18,14 +18,14 @@ fn target(name: &str, address: u8, key: Option<Fingerprint>) -> Target {
 }
 
 struct World {
-    core: Core,
+    core: PeersCore,
     now: Instant,
 }
 
 impl World {
     /// Creates a world with one peer, which is dialled.
     fn new(alone: bool, key: Option<Fingerprint>) -> Self {
-        let mut world = Self { core: Core::new(alone, WAIT), now: Instant::now() };
+        let mut world = Self { core: PeersCore::new(alone, WAIT), now: Instant::now() };
         let bob = target("bob", 1, key);
         let effects = world.handle(Input::Begin(vec![bob.clone()]));
         let asked = Effect::Part { peer: "bob".into(), part: PeerPart::Asked };
@@ -96,13 +96,13 @@ fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
         matches!(world.over(None, false, true)[..], [.., Effect::NoneLeft { .. }])
     });
-    assert_eq!(last, Some(MOST_DIALS_ALONE + 1));
+    assert_eq!(last, Some(MAX_DIALS_ALONE + 1));
 }
 
 #[test]
 fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
     let mut world = World::new(true, Some(KEY));
-    for _ in 0..MOST_RESCANS {
+    for _ in 0..MAX_RESCANS {
         world.handle(Input::Outdated(0));
         assert!(world.over(Some(KEY), false, false).contains(&Effect::Rescan(0)));
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
@@ -113,7 +113,7 @@ fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
 
 /// Returns a world with a hundred peers, of which the fifth has [`KEY`].
 fn crowd() -> World {
-    let mut world = World { core: Core::new(true, WAIT), now: Instant::now() };
+    let mut world = World { core: PeersCore::new(true, WAIT), now: Instant::now() };
     let peers = (0..100).map(|number| target("bob", number, (number == 4).then_some(KEY)));
     assert_eq!(dials(&world.handle(Input::Begin(peers.collect()))), 4);
     world
@@ -184,7 +184,7 @@ fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
             world.now += STEADY;
             matches!(world.over(Some(KEY), true, true)[..], [.., Effect::NoneLeft { .. }])
         });
-        assert_eq!(last, excuse.is_none().then_some(MOST_FRUITLESS_JOINS));
+        assert_eq!(last, excuse.is_none().then_some(MAX_FRUITLESS_JOINS));
     }
 }
 
@@ -205,7 +205,7 @@ fn changes_of_a_peer_are_reported() {
 #[test]
 fn without_local_jobs_a_peer_is_dialled_a_few_times_before_the_run_ends() {
     let mut world = World::new(true, None);
-    for _ in 0..MOST_DIALS_ALONE {
+    for _ in 0..MAX_DIALS_ALONE {
         assert_eq!(pauses(&world.over(Some(KEY), false, true)).len(), 1);
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
@@ -257,13 +257,13 @@ fn a_peer_whose_jobs_die_is_dialled_again_soon_but_not_for_ever() {
         pauses(&world.over(Some(KEY), true, true)).pop()
     };
     let all: Vec<u64> = (0..1000).map_while(next_pause).collect();
-    assert!(all.len() < 1000 && all.starts_with(&[500; MOST_DEAD_JOBS as usize]));
+    assert!(all.len() < 1000 && all.starts_with(&[500; MAX_DEAD_JOBS as usize]));
 }
 
 #[test]
 fn without_peers_and_local_jobs_a_run_says_so() {
     for alone in [false, true] {
-        let mut world = World { core: Core::new(alone, WAIT), now: Instant::now() };
+        let mut world = World { core: PeersCore::new(alone, WAIT), now: Instant::now() };
         let effects = world.handle(Input::Unusable("no inputs".into()));
         let reason = "no usable peers: no inputs".to_owned();
         let notice = Effect::Notice("all tests run on this machine: no inputs".into());
@@ -365,7 +365,7 @@ fn key(peer: usize) -> Fingerprint {
 /// The model of a run. Only a proxy that the core has started reports facts; all other inputs are noise that must not
 /// change anything.
 struct Model {
-    core: Core,
+    core: PeersCore,
     now: Instant,
     alone: bool,
     peers: BTreeMap<usize, Is>,
@@ -402,7 +402,7 @@ impl Model {
                     let nobody = !self.peers.values().any(|is| *is == Is::Here);
                     let patient = match self.last_left {
                         Some(then) => self.now < then + WAIT,
-                        None => self.failed[&peer] <= MOST_DIALS_ALONE,
+                        None => self.failed[&peer] <= MAX_DIALS_ALONE,
                     };
                     assert!(!(self.alone && nobody) || patient);
                 }
@@ -506,7 +506,7 @@ proptest! {
     fn peers_are_dialled_one_dial_at_a_time_and_only_on_news_after_they_were_given_up(
         count in 0..4_usize, alone in any::<bool>(), known in any::<bool>(), steps in steps(),
     ) {
-        let core = Core::new(alone, WAIT);
+        let core = PeersCore::new(alone, WAIT);
         let peers = BTreeMap::new();
         let failed = BTreeMap::new();
         let now = Instant::now();

@@ -15,5 +15,5 @@ mod nobody;
 mod worth;
 
 pub(super) use actor::{Peers, StopPeers};
-pub use core::{Core, Effect, Input};
+pub use core::{Effect, Input, PeersCore};
 pub(super) use nobody::Nobody;

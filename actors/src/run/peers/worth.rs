@@ -12,7 +12,7 @@ pub(super) const ESTIMATE_EVERY: Duration = Duration::from_millis(100);
 /// The time to join that is assumed for a tree which has never been sent.
 const ASSUMED: Duration = Duration::from_millis(500);
 /// Less work than this is never worth the risk that a slow peer has the last test.
-const LEAST: Duration = Duration::from_secs(1);
+const MIN_RUN_LENGTH: Duration = Duration::from_secs(1);
 /// A run that lasts this long asks in any case: the estimate may be wrong, and the last join may have sent much more.
 const LATEST: Duration = Duration::from_secs(3);
 
@@ -20,11 +20,11 @@ const MAGIC: Magic = *b"FLJOIN\0\x01";
 /// The size of a record: 8 bytes of the digest of a root's path, and 4 of milliseconds.
 const RECORD: usize = 12;
 /// The number of trees that are remembered.
-const MOST_TREES: usize = 64;
+const MAX_TREES: usize = 64;
 
 /// Whether to ask peers that take `join` to get ready, in a run of this `age` whose waiting tests would take `left`.
 pub(super) fn is_worthwhile(age: Duration, left: Duration, join: Duration) -> bool {
-    age >= LATEST || left >= LEAST.max(join.saturating_mul(2))
+    age >= LATEST || left >= MIN_RUN_LENGTH.max(join.saturating_mul(2))
 }
 
 /// How long the first peer took to join the last run of a tree, from the start of the scan.
@@ -47,7 +47,7 @@ impl JoinTime {
 
     pub(super) fn record(&self, took: Duration) {
         let millis = u32::try_from(took.as_millis()).unwrap_or(u32::MAX).to_be_bytes();
-        let others = self.records().into_iter().filter(|record| !self.is_own(record)).take(MOST_TREES - 1);
+        let others = self.records().into_iter().filter(|record| !self.is_own(record)).take(MAX_TREES - 1);
         let body: Vec<u8> = self.tree.0[..8].iter().copied().chain(millis).chain(others.flatten()).collect();
         if let Err(error) = sealed::write(&self.file, &MAGIC, &body) {
             log::info!("cannot write {}: {error}", self.file.display());

@@ -20,7 +20,7 @@ use flotilla_messages::port::work::{LARGE_BLOB, WorkMessage};
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCases, Make};
-use super::core::{Core, Effect, Input, PeerLimits};
+use super::core::{Effect, Input, PeerLimits, ProxyCore};
 use super::dialling::PortDialler;
 use super::early_link::EarlyLink;
 use super::event::ProxyEvent;
@@ -103,7 +103,7 @@ pub struct PeerProxy {
     executor: ExecutorId,
     target: Target,
     job: Rc<JobTerms>,
-    core: Core,
+    core: ProxyCore,
     link: Option<Addr<Link<WorkMessage>>>,
     /// The link to take over at the start.
     early_link: Option<Addr<EarlyLink>>,
@@ -130,7 +130,7 @@ impl PeerProxy {
     pub fn new(executor: ExecutorId, target: Target, job: Rc<JobTerms>) -> Self {
         let blobs = job.tree.files.len() + job.tree.directories.len();
         let port = target.reach.address().map_or(0, |address| address.port());
-        let core = Core::new(blobs, job.keep_output, port, job.limits);
+        let core = ProxyCore::new(blobs, job.keep_output, port, job.limits);
         Self {
             executor,
             target,

@@ -13,9 +13,9 @@ use std::mem;
 use std::time::Duration;
 
 use flotilla_messages::inputs::Digest;
-use flotilla_messages::judge::MOST_DIFFERENCE;
-use flotilla_messages::outcome::MOST_LEFT_BEHIND;
-use flotilla_messages::port::work::{MOST_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::judge::MAX_DIFFERENCE;
+use flotilla_messages::outcome::MAX_LEFT_BEHIND;
+use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
 
@@ -27,15 +27,15 @@ use crate::net::link::{End, words_of_peer};
 
 /// Maximum number of answers from a peer about leases that it does not have. Some are honest: a withdrawal may cross a
 /// result.
-const MOST_STRAY: usize = 1000;
+const MAX_STRAY: usize = 1000;
 /// Maximum number of leases that a peer gets at a time, even if it requests more.
-const MOST_CREDIT: u32 = 16_384;
+const MAX_CREDIT: u32 = 16_384;
 /// Maximum size of the cases in one message in bytes, unless a single case is larger. It is small compared with what a
 /// frame may hold.
 const ASSIGN_BYTES: usize = 512 << 10;
 /// A case larger than this, in bytes, is not sent: it might not fit in a frame. No system starts a command of that
 /// length.
-const MOST_CASE: usize = 3 << 20;
+const MAX_CASE: usize = 3 << 20;
 
 /// A peer that has offered credit for this many ticks, and has never got a lease, was not needed.
 const UNNEEDED_TICKS: u32 = 5;
@@ -157,7 +157,7 @@ enum Out {
 
 /// The state machine of a proxy.
 #[derive(Debug)]
-pub struct Core {
+pub struct ProxyCore {
     state: ProxyState,
     /// True once it was reported that the peer serves other clients first.
     waits: bool,
@@ -183,7 +183,7 @@ pub struct Core {
     unused_ticks: Option<u32>,
 }
 
-impl Core {
+impl ProxyCore {
     /// Creates a core for a tree of this many blobs and the peer at this port. If `keep_output` is true, the peer sends the
     /// output of tests that end as expected.
     pub fn new(blobs: usize, keep_output: bool, port: u16, limits: PeerLimits) -> Self {
@@ -417,14 +417,14 @@ impl Core {
             match made {
                 Ok(case) => {
                     let size = size(&case);
-                    if size > MOST_CASE {
+                    if size > MAX_CASE {
                         self.leases.remove(&lease);
                         let reason = format!("its command of {size} bytes is too long to be sent");
                         let ending = LeaseResult::Unable { reason };
                         effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
                         continue;
                     }
-                    if ready.len() >= MOST_LEASES || (bytes + size > ASSIGN_BYTES && !ready.is_empty()) {
+                    if ready.len() >= MAX_LEASES || (bytes + size > ASSIGN_BYTES && !ready.is_empty()) {
                         effects.push(Effect::Send(WorkMessage::Assign(mem::take(&mut ready))));
                         bytes = 0;
                     }
@@ -463,7 +463,7 @@ impl Core {
                 _ => {}
             }
         }
-        let messages = there.chunks(MOST_LEASES).map(|leases| WorkMessage::Withdraw(leases.to_vec()));
+        let messages = there.chunks(MAX_LEASES).map(|leases| WorkMessage::Withdraw(leases.to_vec()));
         effects.extend(messages.map(Effect::Send));
     }
 
@@ -496,7 +496,7 @@ impl Core {
 
     fn strayed(&mut self, effects: &mut Vec<Effect>) {
         self.stray += 1;
-        if self.stray > MOST_STRAY {
+        if self.stray > MAX_STRAY {
             self.violated("it reports results of tests that it was not given", effects);
         }
     }
@@ -518,8 +518,8 @@ fn ended(case: Box<TestCase>, ending: RemoteEnding, withdrawn: bool, output_cap:
             run.output.stderr.cut_to(output_cap);
             // The judge's texts come from the peer, too.
             run.judgement.why = run.judgement.why.map(|why| untrusted_lines(why, LONG));
-            run.difference = run.difference.map(|text| untrusted_lines(text, MOST_DIFFERENCE + LONG));
-            run.output.left_behind.truncate(MOST_LEFT_BEHIND);
+            run.difference = run.difference.map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
+            run.output.left_behind.truncate(MAX_LEFT_BEHIND);
             run.output.left_behind.iter_mut().for_each(|left| left.name = untrusted_text(&left.name, NAME));
             LeaseResult::Judged(Box::new(Judged::new(*case, run)))
         }
@@ -559,7 +559,7 @@ fn may_come_back(end: &End) -> bool {
 }
 
 fn bounded(credit: u32) -> usize {
-    credit.min(MOST_CREDIT) as usize
+    credit.min(MAX_CREDIT) as usize
 }
 
 fn kind(message: &WorkMessage) -> &'static str {

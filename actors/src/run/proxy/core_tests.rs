@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flotilla_messages::inputs::{Digest, Pack};
-use flotilla_messages::port::work::{MOST_LEASES, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_messages::{Captured, CaseId, Exit, Judgement, Memory, Outcome, Output};
 use proptest::prelude::*;
 
-use super::core::{Core, Effect, Input, PeerLimits};
+use super::core::{Effect, Input, PeerLimits, ProxyCore};
 use crate::execution::executor::{Death, ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use crate::net::link::End;
 use crate::run::fake;
@@ -35,13 +35,13 @@ fn failed() -> RemoteEnding {
 
 /// A core, and all effects so far.
 struct Bench {
-    core: Core,
+    core: ProxyCore,
     done: Vec<Effect>,
 }
 
 impl Bench {
     fn new() -> Self {
-        Self { core: Core::new(BLOBS, false, 9992, LIMITS), done: Vec::new() }
+        Self { core: ProxyCore::new(BLOBS, false, 9992, LIMITS), done: Vec::new() }
     }
 
     fn serving() -> Self {
@@ -246,7 +246,7 @@ fn a_test_that_cannot_be_made_is_answered_here() {
 #[test]
 fn many_and_large_cases_go_in_messages_that_fit() {
     let mut bench = Bench::serving();
-    let count = 2 * MOST_LEASES as u64 + 10;
+    let count = 2 * MAX_LEASES as u64 + 10;
     bench.take(Input::Assign((0..count).map(lease).collect()));
     let text = |id: u64| match id {
         // A few of 200 kB among small ones, and one that is too large for any frame.

@@ -27,7 +27,7 @@ use crate::net::link::{Close, Link, LinkEvent, LinkNews, SendMessage};
 const LONGEST_SCAN: Duration = Duration::from_secs(10);
 
 /// The maximum number of events that are kept for the proxy.
-const MOST_KEPT: usize = 64;
+const MAX_KEPT: usize = 64;
 
 /// The maximum size in bytes of the packs that the peer has not confirmed. The work packet will wait behind them.
 const WINDOW: usize = 1 << 20;
@@ -116,7 +116,7 @@ impl EarlyLink {
     fn keep(&mut self, news: LinkNews<WorkMessage>, context: &mut Context<Self>) {
         let EarlyState::Scanning(progress) = &mut self.state else { return };
         match &news.what {
-            _ if progress.news.len() >= MOST_KEPT => return self.close(context),
+            _ if progress.news.len() >= MAX_KEPT => return self.close(context),
             LinkEvent::Up(up) => {
                 progress.packing = Packing::of_version(up.version);
                 self.may_offer = up.version >= EARLY_PACKS_VERSION;

@@ -16,7 +16,7 @@ use flotilla_messages::inputs::Digest;
 use crate::execution::executor::ExecutorId;
 
 /// Maximum number of peers that one peer serves at a time.
-const MOST_AT_ONE: usize = 3;
+const MAX_AT_ONE: usize = 3;
 
 /// A peer that has blobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,7 +167,7 @@ impl Exchange {
                 continue;
             };
             // All from one holder: a peer runs only two fetches at a time.
-            let blobs = peer.grant(SourceState::From(from), |_| served < MOST_AT_ONE);
+            let blobs = peer.grant(SourceState::From(from), |_| served < MAX_AT_ONE);
             if !blobs.is_empty() {
                 holders.pop_first();
                 holders.insert((served + 1, from), holder);
@@ -335,7 +335,7 @@ mod tests {
                         note(exchange.left(peer), &mut granted);
                     }
                 }
-                prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MOST_AT_ONE));
+                prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MAX_AT_ONE));
             }
             let numbers: Vec<_> = exchange.peers.keys().copied().collect();
             for number in numbers {

@@ -67,7 +67,7 @@ pub use actor::{Distrust, JobTerms, PeerProxy, StopProxy};
 pub use cases::CaseMaker;
 pub(super) use cases::{MadeCases, Make};
 pub use check::check_port;
-pub use core::{Core, Effect, Input, Made, PeerLimits};
+pub use core::{Effect, Input, Made, PeerLimits, ProxyCore};
 pub use dialling::PortDialler;
 pub use early_link::{CloseEarlyLink, EarlyLink, FilesRead};
 pub use event::ProxyEvent;

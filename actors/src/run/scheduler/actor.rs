@@ -11,7 +11,7 @@ use flotilla_messages::{Cases, EventKind, Place, StopReason};
 
 use super::absences::Candidates;
 use super::case_reader::CaseReader;
-use super::core::Core;
+use super::core::SchedulerCore;
 use super::effect::{CaseRead, Effect, Input};
 use super::lister::{self, Listing, ListingDemand};
 use super::policy::{ConfirmFailures, FailureLimit, History, Reruns};
@@ -60,12 +60,12 @@ pub struct Rates;
 #[rtype(result = "u64")]
 pub struct HowMany;
 
-/// Requests [`Core::peers_wanted`].
+/// Requests [`SchedulerCore::peers_wanted`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<usize>")]
 pub struct PeersWanted;
 
-/// Requests [`Core::time_left`].
+/// Requests [`SchedulerCore::time_left`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<Duration>")]
 pub struct TimeLeft;
@@ -82,7 +82,7 @@ pub struct Stop {
 
 /// The actor that owns the table of tests and leases them to executors.
 pub struct Scheduler {
-    core: Core,
+    core: SchedulerCore,
     cases: Arc<dyn Cases>,
     executors: BTreeMap<ExecutorId, Recipient<Order>>,
     aggregator: Recipient<AggregatorMsg>,
@@ -104,7 +104,7 @@ impl Scheduler {
         watch: DeathWatch<RunEvent>,
     ) -> Self {
         Self {
-            core: Core::default(),
+            core: SchedulerCore::default(),
             cases,
             executors: BTreeMap::new(),
             aggregator,
@@ -126,7 +126,7 @@ impl Scheduler {
         limit: FailureLimit,
         history: Box<dyn History>,
     ) -> Self {
-        self.core = Core::new(confirm, history).with_reruns(reruns).with_limit(limit);
+        self.core = SchedulerCore::new(confirm, history).with_reruns(reruns).with_limit(limit);
         self
     }
 

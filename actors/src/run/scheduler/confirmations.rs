@@ -9,10 +9,10 @@ use crate::execution::executor::LeaseId;
 use crate::run::aggregator::Attempt;
 
 /// A peer gets no more tests once this many of its unexpected results were as expected here.
-const MOST_DIFFERENCES: u32 = 3;
+const MAX_DIFFERENCES: u32 = 3;
 /// A peer with this many unconfirmed failures gets no leases until as many are confirmed, so that a broken peer cannot
 /// drain the queue.
-const MOST_PENDING: usize = 3;
+const MAX_PENDING: usize = 3;
 
 /// An unexpected result of a peer that is being confirmed.
 pub(super) struct Held {
@@ -152,12 +152,12 @@ impl Confirmations {
         self.peers
             .get(peer)
             .map(|peer| peer.differences)
-            .filter(|&differences| differences >= MOST_DIFFERENCES)
+            .filter(|&differences| differences >= MAX_DIFFERENCES)
     }
 
     /// Whether too many results of a peer are unconfirmed, so that it gets no leases for now.
     pub(super) fn is_in_doubt(&self, peer: &str) -> bool {
-        self.peers.get(peer).is_some_and(|peer| peer.pending >= MOST_PENDING && peer.same < MOST_PENDING)
+        self.peers.get(peer).is_some_and(|peer| peer.pending >= MAX_PENDING && peer.same < MAX_PENDING)
     }
 }
 

@@ -8,7 +8,7 @@
 //!
 //! Only a *live* lease counts. A withdrawn lease only takes up its executor's credit until it is answered.
 //!
-//! Each field of [`Core`] has a type that maintains its own invariants. Decisions that change several fields are made
+//! Each field of [`SchedulerCore`] has a type that maintains its own invariants. Decisions that change several fields are made
 //! here and in this module's children; nothing else sees the fields.
 
 mod alone;
@@ -51,7 +51,7 @@ use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, L
 use crate::run::aggregator::{AggregatorMsg, Attempt};
 
 /// The scheduler without its actor.
-pub struct Core {
+pub struct SchedulerCore {
     history: Box<dyn History>,
     table: Table,
     all_found: bool,
@@ -76,13 +76,13 @@ pub struct Core {
     over: bool,
 }
 
-impl Default for Core {
+impl Default for SchedulerCore {
     fn default() -> Self {
         Self::new(ConfirmFailures::default(), Box::new(NoHistory))
     }
 }
 
-impl Core {
+impl SchedulerCore {
     /// Creates a scheduler for a new run, without reruns or a failure limit.
     pub fn new(confirm_failures: ConfirmFailures, history: Box<dyn History>) -> Self {
         Self {
@@ -430,7 +430,7 @@ impl Core {
         true
     }
 
-    /// Counts and reports a verdict. Call it once, after [`Core::take_verdict`] has returned true.
+    /// Counts and reports a verdict. Call it once, after [`SchedulerCore::take_verdict`] has returned true.
     fn give_verdict(
         &mut self,
         test: CaseId,

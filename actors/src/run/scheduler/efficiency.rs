@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::port::work::NEWS_WAIT;
 use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place};
 
-use super::core::Core;
+use super::core::SchedulerCore;
 use super::effect::{Effect, Input};
 use super::policy::{ConfirmFailures, History};
 use crate::execution::executor::{ExecutorEventKind, ExecutorId, Judged, Lease, LeaseId, LeaseResult};
@@ -78,7 +78,7 @@ impl Machine {
 }
 
 struct World {
-    core: Core,
+    core: SchedulerCore,
     begun: Instant,
     now: Duration,
     events: BinaryHeap<Reverse<(Duration, u64, Event)>>,
@@ -104,7 +104,7 @@ impl History for Known {
 impl World {
     fn new(machines: Vec<Machine>, length: fn(u64) -> Duration) -> Self {
         Self {
-            core: Core::default(),
+            core: SchedulerCore::default(),
             begun: Instant::now(),
             now: Duration::ZERO,
             events: BinaryHeap::new(),
@@ -120,7 +120,7 @@ impl World {
     }
 
     fn with_history(mut self) -> Self {
-        self.core = Core::new(ConfirmFailures::Auto, Box::new(Known(self.length)));
+        self.core = SchedulerCore::new(ConfirmFailures::Auto, Box::new(Known(self.length)));
         self
     }
 

@@ -66,7 +66,7 @@ mod unrun_verdicts;
 
 pub use absences::Candidates;
 pub use actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
-pub use core::Core;
+pub use core::SchedulerCore;
 pub use effect::{CaseRead, Effect, Input, ReadCase};
 pub use lister::Listing;
 pub use policy::{AUTO_CONFIRMED, ConfirmFailures, FailureLimit, History, INFRA_RETRIES, NoHistory, Reruns};

@@ -11,7 +11,7 @@ use flotilla_messages::{
 };
 use proptest::prelude::*;
 
-use super::core::Core;
+use super::core::SchedulerCore;
 use super::effect::{CaseRead, Effect, Input};
 use super::policy::{ConfirmFailures, FailureLimit, NoHistory, Reruns};
 use super::sweeps::FEW;
@@ -116,7 +116,7 @@ struct Executor {
 
 /// A core with everything around it, and the expected state.
 struct World {
-    core: Core,
+    core: SchedulerCore,
     now: Instant,
     known: u64,
     all_found: bool,
@@ -149,7 +149,7 @@ fn is_serial(test: CaseId) -> bool {
 impl World {
     fn new(confirm: ConfirmFailures, reruns: Reruns, limit: FailureLimit) -> Self {
         let mut world = Self {
-            core: Core::new(confirm, Box::new(NoHistory)).with_reruns(reruns).with_limit(limit),
+            core: SchedulerCore::new(confirm, Box::new(NoHistory)).with_reruns(reruns).with_limit(limit),
             now: Instant::now(),
             known: 0,
             all_found: false,
@@ -568,7 +568,7 @@ fn a_million_tests_go_through_one_by_one() {
 }
 
 fn go_through_one_by_one(thousands: u64) {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     let mut effects = Vec::new();
     let entry =
         |id| Entry { id: CaseId(id), slow: false, heavy: false, serial: false, group: None, history_key: 0 };

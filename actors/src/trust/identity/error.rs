@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::KeyError;
-use flotilla_messages::statement::{MOST_APPROVALS, StatementError};
+use flotilla_messages::statement::{MAX_APPROVALS, StatementError};
 
 /// Why the home directory, or a key file that a user named, cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -84,7 +84,7 @@ pub enum HomeError {
         why: String,
     },
     /// There are more approvals than a statement can hold.
-    #[error("cannot use {}: it approves more than {MOST_APPROVALS} keys", .0.display())]
+    #[error("cannot use {}: it approves more than {MAX_APPROVALS} keys", .0.display())]
     TooMany(PathBuf),
     /// The statement cannot be signed.
     #[error("cannot sign: {0}")]

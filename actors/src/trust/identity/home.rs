@@ -23,8 +23,8 @@ use std::time::SystemTime;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::{HANDOVER_SIZE, Handover, MOST_PRESENTED};
-use flotilla_messages::statement::{MOST_APPROVALS, MOST_BYTES, SignedStatement};
+use flotilla_messages::handover::{HANDOVER_SIZE, Handover, MAX_PRESENTED};
+use flotilla_messages::statement::{MAX_APPROVALS, MAX_BYTES, SignedStatement};
 
 use super::error::HomeError;
 use super::files;
@@ -167,7 +167,7 @@ impl Home {
         let handover = Handover::sign(old.signing_key(), new.signing_key());
         let mut lineage = self.lineage(&old)?;
         lineage.push(handover.clone());
-        lineage.drain(..lineage.len().saturating_sub(MOST_PRESENTED));
+        lineage.drain(..lineage.len().saturating_sub(MAX_PRESENTED));
         files::replace(&self.lineage_file(), &Handover::join(&lineage), PRIVATE)?;
         // Under the new key, this file would be an approval.
         files::remove(&self.trusted_file(&handover.old()))?;
@@ -315,7 +315,7 @@ impl Home {
                 }
             }
         }
-        if contents.state.approvals.len() > MOST_APPROVALS {
+        if contents.state.approvals.len() > MAX_APPROVALS {
             return Err(HomeError::TooMany(trusted));
         }
         let barred = self.root.join("barred");
@@ -388,7 +388,7 @@ fn approval(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
 fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, String> {
     let passed_over = |why: &dyn std::fmt::Display| format!("ignoring {}: {why}", path.display());
     let file = files::open(path, false).map_err(|error| passed_over(&error))?;
-    let bytes = files::read(&file, path, MOST_BYTES).map_err(|error| passed_over(&error))?;
+    let bytes = files::read(&file, path, MAX_BYTES).map_err(|error| passed_over(&error))?;
     let statement = SignedStatement::open(&bytes).map_err(|error| passed_over(&error))?;
     if statement.issuer() != issuer {
         return Err(passed_over(&format_args!("its issuer is {}", statement.issuer())));
@@ -398,7 +398,7 @@ fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, String
 
 /// Reads a file of handovers.
 fn handovers(path: &Path) -> Result<Vec<Handover>, HomeError> {
-    let bytes = files::read(&files::open(path, false)?, path, MOST_PRESENTED * HANDOVER_SIZE)?;
+    let bytes = files::read(&files::open(path, false)?, path, MAX_PRESENTED * HANDOVER_SIZE)?;
     let handovers: Result<_, _> = bytes.chunks(HANDOVER_SIZE).map(Handover::open).collect();
     handovers.map_err(|error| HomeError::io("read", path)(std::io::Error::other(error)))
 }

@@ -9,7 +9,7 @@ use ed25519_dalek::pkcs8::{
 };
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::{FEWEST_DIGITS_TO_APPROVE, KeyError};
+use flotilla_messages::fingerprint::{KeyError, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::statement::{SignedStatement, Statement};
 use zeroize::Zeroizing;
 
@@ -17,7 +17,7 @@ use super::error::{HomeError, NoPublicKey};
 use super::files;
 
 /// Maximum size of a key file in bytes: thirty times the size of a key, to allow for comments around it.
-const MOST_BYTES: usize = 4096;
+const MAX_BYTES: usize = 4096;
 
 /// The private key of this machine. Wiped from memory when dropped.
 pub struct Identity {
@@ -40,7 +40,7 @@ impl Identity {
 
     /// Reads a private key file, which other users must not be able to read.
     pub(super) fn read(path: &Path) -> Result<Self, HomeError> {
-        let text = match files::read_private(path, MOST_BYTES) {
+        let text = match files::read_private(path, MAX_BYTES) {
             Err(HomeError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
                 return Err(HomeError::NoIdentity(path.to_owned()));
             }
@@ -105,7 +105,7 @@ pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     // People compare the name, not the content.
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
     let is_other =
-        |digits: &str| digits.len() >= FEWEST_DIGITS_TO_APPROVE && !found.to_string().starts_with(digits);
+        |digits: &str| digits.len() >= MIN_DIGITS_TO_APPROVE && !found.to_string().starts_with(digits);
     if name.split(|char: char| !char.is_ascii_hexdigit()).any(is_other) {
         return Err(HomeError::OtherKey { path: path.to_owned(), key: found });
     }
@@ -115,7 +115,7 @@ pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
 /// Reads a public key file like [`public_key_file`]; follows a symbolic link only if `follow` is true. Files that we
 /// wrote ourselves are never links.
 pub(super) fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, HomeError> {
-    let text = files::read(&files::open(path, follow)?, path, MOST_BYTES)?;
+    let text = files::read(&files::open(path, follow)?, path, MAX_BYTES)?;
     public_key(&text).map_err(|error| match error {
         NoPublicKey::Private => HomeError::PrivateKeyGiven(path.to_owned()),
         NoPublicKey::Other(why) => HomeError::NoPublicKey { path: path.to_owned(), why },

@@ -22,7 +22,7 @@ use crate::kit::Endpoint;
 /// The mode of files that others may read.
 const PUBLIC: u32 = 0o644;
 /// Maximum size of the ports file in bytes; four addresses take less.
-const MOST_BYTES: usize = 4096;
+const MAX_BYTES: usize = 4096;
 
 /// The addresses at which a daemon listens, which may differ from its configuration (port 0, no IPv6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -175,7 +175,7 @@ impl Home {
             Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let bytes = files::read(&file, &path, MOST_BYTES)?;
+        let bytes = files::read(&file, &path, MAX_BYTES)?;
         match toml::from_slice(&bytes) {
             Ok(ports) => Ok(Some(ports)),
             Err(error) => Err(HomeError::NoPorts { path, why: error.message().to_owned() }),

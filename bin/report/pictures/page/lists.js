@@ -3,7 +3,7 @@
 /** The height of a row, in pixels. */
 const ROW = 3.5 * parseFloat(getComputedStyle(document.documentElement).fontSize);
 /** Firefox lays out nothing that is higher than 17 million pixels. */
-const MOST_ROWS = Math.floor(17e6 / ROW);
+const MAX_ROWS = Math.floor(17e6 / ROW);
 
 /** A list box that has elements only for the rows in sight. */
 class VirtualList {
@@ -113,11 +113,11 @@ function explorer(view, groups) {
       found = found.filter((test) => matches(`${fullName(test)} ${test.verdict} ${test.message}`));
     fill(
       status,
-      found.length > MOST_ROWS && `The first ${number(MOST_ROWS)} of `,
+      found.length > MAX_ROWS && `The first ${number(MAX_ROWS)} of `,
       counted(found.length, "test"),
     );
     list.show(
-      found.slice(0, MOST_ROWS),
+      found.slice(0, MAX_ROWS),
       found.findIndex((test) => test.index === Number(wanted)),
     );
   }

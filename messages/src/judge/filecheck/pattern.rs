@@ -8,13 +8,13 @@ use crate::judge::text::quoted;
 
 /// The maximum size of a regular expression in bytes. A variable can hold any part of the output and occur many
 /// times.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// The cost, in steps, of parsing one byte of a regular expression.
 const STEPS_PER_BYTE: usize = 8;
 
 /// The maximum number of digits that Python converts to text.
-const MOST_DIGITS: usize = 4300;
+const MAX_DIGITS: usize = 4300;
 
 /// The values of variables. A numeric capture without a name sets the key `None`, which is never read.
 pub(super) type Variables = HashMap<Option<String>, Value>;
@@ -116,7 +116,7 @@ pub(super) fn compile(
                 return unusable(format!("filecheck 1.0.1 cannot compute {}", quoted(Some(block))));
             }
         }
-        if source.len() > MOST_BYTES {
+        if source.len() > MAX_BYTES {
             return unusable("its regular expression has more than 1 MiB, which is not supported");
         }
     }
@@ -152,7 +152,7 @@ impl Pattern {
 /// Python's `int(text)`, converted to decimal.
 fn decimal(text: &str) -> Option<Value> {
     let (minus, digits) = digits(text, 10)?;
-    if digits.len() > MOST_DIGITS {
+    if digits.len() > MAX_DIGITS {
         return None;
     }
     let written: String = digits.iter().map(|digit| char::from(b'0' + digit)).collect();
@@ -164,7 +164,7 @@ fn hex(text: &str) -> Option<Value> {
     const BILLION: u64 = 1_000_000_000;
     let (minus, digits) = digits(text, 16)?;
     let zeros = digits.iter().take_while(|&&digit| digit == 0).count();
-    if digits.len() - zeros > MOST_DIGITS {
+    if digits.len() - zeros > MAX_DIGITS {
         return Some(Value::TooLong);
     }
     // Nine digits in each, least significant first.
@@ -182,7 +182,7 @@ fn hex(text: &str) -> Option<Value> {
     }
     let written: String = parts.iter().rev().map(|part| format!("{part:09}")).collect();
     let written = written.trim_start_matches('0');
-    Some(if written.len() > MOST_DIGITS { Value::TooLong } else { Value::Text(signed(minus, written)) })
+    Some(if written.len() > MAX_DIGITS { Value::TooLong } else { Value::Text(signed(minus, written)) })
 }
 
 fn signed(minus: bool, digits: &str) -> String {

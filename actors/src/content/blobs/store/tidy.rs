@@ -15,7 +15,7 @@ use crate::content::blobs::packed;
 use crate::kit::unix_nanos;
 
 /// The maximum number of groups of packs, of up to 1 MiB each, that one call rewrites: jobs wait meanwhile.
-const MOST_REWRITTEN: usize = 16;
+const MAX_REWRITTEN: usize = 16;
 /// The pause after a compaction that has left nothing to do. Planning one visits every blob.
 const COMPACTION_PAUSE: Duration = Duration::from_secs(600);
 
@@ -57,8 +57,8 @@ impl BlobStore {
         if self.compacted.is_some_and(|last| last.elapsed() < COMPACTION_PAUSE) {
             return Ok(());
         }
-        let groups: Vec<_> = plan(&self.ledger).take(MOST_REWRITTEN).collect();
-        self.compacted = (groups.len() < MOST_REWRITTEN).then(Instant::now);
+        let groups: Vec<_> = plan(&self.ledger).take(MAX_REWRITTEN).collect();
+        self.compacted = (groups.len() < MAX_REWRITTEN).then(Instant::now);
         groups.iter().try_for_each(|group| self.rewrite(group))?;
         // The parts of a pack may take more blocks than the whole.
         let evicted = self.ledger.shed();

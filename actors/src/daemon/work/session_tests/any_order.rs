@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::port::work::MOST_NEWS;
+use flotilla_messages::port::work::MAX_NEWS;
 use proptest::prelude::*;
 
 use super::*;
@@ -83,7 +83,7 @@ impl Witness {
                     prop_assert!(leases.iter().all(|lease| self.out.contains(lease)));
                 }
                 Effect::Send(WorkMessage::News(news)) => {
-                    prop_assert!((1..=MOST_NEWS).contains(&news.len()));
+                    prop_assert!((1..=MAX_NEWS).contains(&news.len()));
                     for news in news {
                         match news {
                             RemoteNews::Started { lease, .. } => prop_assert!(self.out.contains(lease)),

@@ -2,7 +2,7 @@
 
 use actix::Addr;
 
-use crate::run::peers::core::FEWEST;
+use crate::run::peers::core::MIN_PEERS;
 use crate::run::proxy::{CloseEarlyLink, EarlyLink, FilesRead, PortDialler, Target};
 
 /// The early links of a run that no proxy has taken over.
@@ -17,7 +17,7 @@ impl EarlyLinks {
     /// Passes files to all links. The first call dials those of the peers that the run uses however little work it has.
     pub(super) fn offer(&mut self, files: &FilesRead, peers: &[Target], dialler: &PortDialler) {
         if !std::mem::replace(&mut self.are_dialled, true) {
-            let first = peers.iter().filter(|peer| !peer.reach.is_awaited()).take(FEWEST);
+            let first = peers.iter().filter(|peer| !peer.reach.is_awaited()).take(MIN_PEERS);
             self.links =
                 first.filter_map(|peer| Some((peer.clone(), EarlyLink::dial(dialler, peer)?))).collect();
         }

@@ -1,11 +1,11 @@
 //! Peers that are dialled only once the work is worth them: each costs a transfer, a workspace and a job host.
 
-use super::{Core, Effect, FEWEST, PeerState};
+use super::{Effect, MIN_PEERS, PeerState, PeersCore};
 
 /// The most new dials for one input, so that the first peers run tests before the last have shaken hands.
-const MOST_AT_ONCE: usize = 24;
+const MAX_AT_ONCE: usize = 24;
 
-impl Core {
+impl PeersCore {
     /// Whether any peer has not been dialled yet.
     pub fn has_reserve(&self) -> bool {
         !self.over && self.in_state(PeerState::Reserve).next().is_some()
@@ -30,10 +30,10 @@ impl Core {
         let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
         let fewest = match self.here {
             // A dial to a machine that is off takes seconds to fail, so two others follow it.
-            0 => FEWEST + self.in_state(PeerState::GivenUp).count(),
-            here => FEWEST.saturating_sub(here),
+            0 => MIN_PEERS + self.in_state(PeerState::GivenUp).count(),
+            here => MIN_PEERS.saturating_sub(here),
         };
-        let more = wanted.max(fewest).saturating_sub(coming).min(MOST_AT_ONCE);
+        let more = wanted.max(fewest).saturating_sub(coming).min(MAX_AT_ONCE);
         let (awaited, others): (Vec<_>, Vec<_>) = self.in_state(PeerState::Reserve).partition(is_awaited);
         awaited.into_iter().chain(others.into_iter().take(more)).for_each(|peer| self.dial(peer, effects));
     }

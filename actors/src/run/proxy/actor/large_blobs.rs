@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, WrapFuture};
 use flotilla_messages::inputs::Digest;
-use flotilla_messages::port::work::{MOST_FETCHED, WorkMessage};
+use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 
 use super::{Granted, PeerProxy};
@@ -75,7 +75,7 @@ impl Handler<Granted> for PeerProxy {
                 let ticket = Ticket::issue(self.job.dialler.identity.signing_key(), &job, fetcher);
                 let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
                 self.input(Input::Fetches(bytes), context);
-                for blobs in digests.chunks(MOST_FETCHED) {
+                for blobs in digests.chunks(MAX_FETCHED) {
                     let blobs = blobs.to_vec();
                     self.send(WorkMessage::Elsewhere { blobs, holder: key, ticket: ticket.clone() });
                 }

@@ -5,14 +5,14 @@
 //! [rerun](super::rerun): the failure stays in the reports, since it may as well be the test's own, and it counts if the
 //! run stops before.
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::{ExecutorId, LeaseResult};
 use crate::run::aggregator::Attempt;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::leases::Leased;
 use crate::run::scheduler::table::Index;
 
-impl Core {
+impl SchedulerCore {
     /// Notes whether the attempt of this lease, which has just been answered, was disturbed.
     pub(super) fn note_company(&mut self, leased: &Leased) {
         if self.table.constraint(leased.index).serial {

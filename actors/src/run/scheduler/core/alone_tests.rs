@@ -26,7 +26,7 @@ impl History for ByNumber {
 
 /// A run whose executors start each test at once.
 struct World {
-    core: Core,
+    core: SchedulerCore,
     running: Vec<(ExecutorId, Lease)>,
     /// The test, its outcome and the number of earlier attempts, for each verdict.
     verdicts: Vec<(u64, bool, usize)>,
@@ -35,7 +35,7 @@ struct World {
 impl World {
     fn new(credits: &[usize], isolates: bool, tests: &[u64]) -> Self {
         let limit = FailureLimit { failures: NonZeroU64::new(2), ..FailureLimit::default() };
-        let core = Core::new(ConfirmFailures::Off, Box::new(ByNumber)).with_limit(limit);
+        let core = SchedulerCore::new(ConfirmFailures::Off, Box::new(ByNumber)).with_limit(limit);
         let mut world = Self { core, running: Vec::new(), verdicts: Vec::new() };
         for (executor, &credit) in (0..).map(ExecutorId).zip(credits) {
             let place = if executor == HERE { Place::Local } else { Place::Peer(executor.0.to_string()) };

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use flotilla_messages::Why;
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::{ExecutorId, Lease, LeaseId};
 use crate::run::scheduler::constraint::Constraint;
 use crate::run::scheduler::executor::Executor;
@@ -28,7 +28,7 @@ struct Offer {
     limit: usize,
 }
 
-impl Core {
+impl SchedulerCore {
     /// Leases waiting tests to all executors. While there are plenty, each executor gets as many as its credit allows.
     /// Towards the end it gets its share, by its rate, of all tests that are left, so that all executors finish at the
     /// same time.

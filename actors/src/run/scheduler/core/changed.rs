@@ -3,23 +3,23 @@
 //!
 //! Such a test waits among the [reruns](super::rerun), so the failure counts after all if no peer gives a result.
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::ExecutorId;
 use crate::run::aggregator::Attempt;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::table::Index;
 
 /// With this many waiting reruns, peers do not keep up, and each lease would search a long queue.
-const MOST_WAITING: usize = 1000;
+const MAX_WAITING: usize = 1000;
 
-impl Core {
+impl SchedulerCore {
     /// Whether a peer should repeat this attempt with the scanned content.
     pub(super) fn needs_scanned(&self, index: Index, attempt: &Attempt) -> bool {
         attempt.ran_with_changes()
             && !attempt.as_expected()
             && attempt.ending.case().is_some()
             && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
-            && self.reruns.waiting() < MOST_WAITING
+            && self.reruns.waiting() < MAX_WAITING
             && self.peer_may_run(index)
     }
 

@@ -15,7 +15,7 @@ fn ended_with_changes(executor: ExecutorId, lease: u64, outcome: Outcome) -> Inp
 }
 
 /// Returns a run whose only test has lease 1 on this machine, and which has a peer.
-fn running_here(mut core: Core) -> Core {
+fn running_here(mut core: SchedulerCore) -> SchedulerCore {
     join(&mut core, HERE, 1);
     handled(&mut core, found(&[5]));
     handled(&mut core, Input::AllFound);
@@ -35,7 +35,7 @@ fn a_failure_with_changed_inputs_counts_only_if_no_peer_gives_a_result() {
         (Input::from_executor(BOB, ExecutorEventKind::end(None, "gone".into())), false, Place::Local),
         (Input::Stop { reason: None, kill: false }, false, Place::Local),
     ] {
-        let mut core = running_here(Core::default());
+        let mut core = running_here(SchedulerCore::default());
         assert_eq!(leases(&handled(&mut core, ended_with_changes(HERE, 1, Outcome::Fail))), [(2, 5, 2)]);
         assert_eq!(verdicts(&handled(&mut core, next)), [(5, good, place, None)]);
         assert!(core.over);
@@ -44,7 +44,7 @@ fn a_failure_with_changed_inputs_counts_only_if_no_peer_gives_a_result() {
 
 #[test]
 fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
-    let mut core = running_here(Core::default().with_reruns(Reruns {
+    let mut core = running_here(SchedulerCore::default().with_reruns(Reruns {
         count: Some(2),
         most_tests: 100,
         ..Reruns::default()
@@ -57,7 +57,7 @@ fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
 /// Regression: a peer with the changed files was taken for one with the scanned content, so its failures counted.
 #[test]
 fn a_failure_on_a_peer_with_changed_inputs_is_repeated_on_one_without() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     let late = ExecutorId(1);
     handled(&mut core, Input::from_executor(late, ExecutorEventKind::HasChanges));
     peer(&mut core, late, 1);

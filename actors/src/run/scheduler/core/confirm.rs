@@ -4,7 +4,7 @@
 use flotilla_messages::denial::PEERS_CONFINE;
 use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Times};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::LeaseResult;
 use crate::run::aggregator::Attempt;
 use crate::run::scheduler::confirmations::Held;
@@ -13,7 +13,7 @@ use crate::run::scheduler::explanations::taken_back;
 use crate::run::scheduler::leases::Leased;
 use crate::run::scheduler::table::Index;
 
-impl Core {
+impl SchedulerCore {
     /// Handles the result of a test that an executor has run.
     pub(super) fn result(
         &mut self,

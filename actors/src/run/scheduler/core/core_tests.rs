@@ -20,7 +20,7 @@ mod timing;
 
 const HERE: ExecutorId = ExecutorId(0);
 
-fn handled(core: &mut Core, input: Input) -> Vec<Effect> {
+fn handled(core: &mut SchedulerCore, input: Input) -> Vec<Effect> {
     let mut effects = Vec::new();
     core.handle(Instant::now(), input, &mut effects);
     effects
@@ -38,7 +38,7 @@ fn found(ids: &[u64]) -> Input {
     Input::Found(ids.iter().map(entry).collect())
 }
 
-fn join(core: &mut Core, executor: ExecutorId, credit: usize) -> Vec<Effect> {
+fn join(core: &mut SchedulerCore, executor: ExecutorId, credit: usize) -> Vec<Effect> {
     handled(core, Input::Joined { executor, place: Place::Local, credit, max_heavy: 1 })
 }
 
@@ -62,7 +62,7 @@ fn started(executor: ExecutorId, lease: u64) -> Input {
 
 /// Reports that the case cannot be read for which a verdict waits. Returns the verdict's test, outcome, reason, place
 /// and attempt.
-fn unrun(core: &mut Core, mut effects: Vec<Effect>) -> (u64, Outcome, String, Place, u32) {
+fn unrun(core: &mut SchedulerCore, mut effects: Vec<Effect>) -> (u64, Outcome, String, Place, u32) {
     effects.retain(|effect| !matches!(effect, Effect::Tell(AggregatorMsg::Left { .. })));
     let [Effect::ReadCase(test)] = effects[..] else { panic!("more than one case to read: {effects:?}") };
     match handled(core, Input::CaseRead(CaseRead { test, case: Err(None) })).into_iter().next() {
@@ -78,7 +78,7 @@ fn unrun(core: &mut Core, mut effects: Vec<Effect>) -> (u64, Outcome, String, Pl
 
 #[test]
 fn running_starts_before_listing_ends_and_ends_after_it() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, HERE, 2);
     assert!(core.wants_more());
     let effects = handled(&mut core, found(&[7, 8, 9]));
@@ -98,7 +98,7 @@ fn running_starts_before_listing_ends_and_ends_after_it() {
 
 #[test]
 fn the_second_result_of_a_test_is_ignored() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, HERE, 1);
     handled(&mut core, found(&[1]));
     let mut verdict = || {
@@ -113,7 +113,7 @@ fn the_second_result_of_a_test_is_ignored() {
 
 #[test]
 fn heavy_tests_run_one_at_a_time() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, HERE, 3);
     let effects = handled(&mut core, found(&[100, 101, 1]));
     assert_eq!(leases(&effects), [(1, 100, 1), (2, 1, 1)]);
@@ -123,7 +123,7 @@ fn heavy_tests_run_one_at_a_time() {
 
 #[test]
 fn a_stop_waits_for_what_runs_and_counts_what_did_not() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, HERE, 1);
     handled(&mut core, found(&[1, 2]));
     let stop = |kill| Input::Stop { reason: Some(StopReason::Interrupted), kill };
@@ -144,7 +144,7 @@ fn a_stop_waits_for_what_runs_and_counts_what_did_not() {
 
 #[test]
 fn what_a_lost_executor_had_is_leased_again_in_order() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, ExecutorId(1), 2);
     handled(&mut core, found(&[1, 2, 3]));
     join(&mut core, HERE, 1);
@@ -163,7 +163,7 @@ fn what_a_lost_executor_had_is_leased_again_in_order() {
 /// Regression: after "lost peer7: gone", tests that it had run were still reported as slow on it.
 #[test]
 fn the_running_tests_of_a_lost_peer_leave_it_before_its_loss_is_reported() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 2);
     handled(&mut core, found(&[1, 2]));
     handled(&mut core, started(BOB, 1));
@@ -175,7 +175,7 @@ fn the_running_tests_of_a_lost_peer_leave_it_before_its_loss_is_reported() {
 
 #[test]
 fn losing_the_last_executor_ends_the_run_with_a_reason() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, HERE, 1);
     handled(&mut core, found(&[1]));
     let effects =
@@ -187,7 +187,7 @@ fn losing_the_last_executor_ends_the_run_with_a_reason() {
 
 const BOB: ExecutorId = ExecutorId(7);
 
-fn peer(core: &mut Core, executor: ExecutorId, credit: usize) -> Vec<Effect> {
+fn peer(core: &mut SchedulerCore, executor: ExecutorId, credit: usize) -> Vec<Effect> {
     let place = Place::Peer(format!("peer{}", executor.0));
     handled(core, Input::Joined { executor, place, credit, max_heavy: 1 })
 }
@@ -248,7 +248,7 @@ fn a_test_that_skips_itself_on_a_peer_runs_here_as_well() {
     for (here, good, differs) in
         [(Outcome::Pass, true, Some("peer7")), (Outcome::Skip, true, None), (Outcome::Fail, false, None)]
     {
-        let mut core = Core::default();
+        let mut core = SchedulerCore::default();
         peer(&mut core, BOB, 1);
         handled(&mut core, found(&[5]));
         handled(&mut core, Input::AllFound);
@@ -262,7 +262,7 @@ fn a_test_that_skips_itself_on_a_peer_runs_here_as_well() {
 #[test]
 fn a_failure_on_a_peer_is_confirmed_here_before_it_counts() {
     for (here, good) in [(Outcome::Pass, true), (Outcome::Crash, false)] {
-        let mut core = Core::default();
+        let mut core = SchedulerCore::default();
         peer(&mut core, BOB, 1);
         handled(&mut core, found(&[5]));
         handled(&mut core, Input::AllFound);
@@ -283,7 +283,7 @@ fn a_failure_on_a_peer_is_confirmed_here_before_it_counts() {
 #[test]
 fn a_test_that_was_denied_something_is_always_confirmed_and_not_held_against_the_peer() {
     let enough = u64::from(crate::run::scheduler::AUTO_CONFIRMED);
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     let credit = |credit| Input::from_executor(HERE, ExecutorEventKind::Ready { credit });
     peer(&mut core, BOB, 1);
     join(&mut core, HERE, 1);
@@ -310,14 +310,14 @@ fn a_test_that_was_denied_something_is_always_confirmed_and_not_held_against_the
 #[test]
 fn what_cannot_be_confirmed_counts_as_it_is() {
     let there = Place::Peer("peer7".into());
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 1);
     handled(&mut core, found(&[5]));
     // There is no local executor.
     let effects = handled(&mut core, ended(BOB, 1, Outcome::Fail));
     assert_eq!(verdicts(&effects), [(5, false, there.clone(), None)]);
     // The local executor is lost during the confirmation.
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 1);
     handled(&mut core, found(&[5]));
     join(&mut core, HERE, 1);
@@ -326,7 +326,7 @@ fn what_cannot_be_confirmed_counts_as_it_is() {
         handled(&mut core, Input::from_executor(HERE, ExecutorEventKind::Lost { reason: "gone".into() }));
     assert_eq!(verdicts(&effects), [(5, false, there.clone(), None)]);
     // The run stops during the confirmation. A later local result is ignored.
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 1);
     handled(&mut core, found(&[5]));
     join(&mut core, HERE, 1);
@@ -342,7 +342,7 @@ fn only_the_first_failures_are_confirmed_unless_all_are_to_be() {
     for (confirm, confirmed) in
         [(ConfirmFailures::Auto, 20), (ConfirmFailures::All, 30), (ConfirmFailures::Off, 0)]
     {
-        let mut core = Core::new(confirm, Box::new(NoHistory));
+        let mut core = SchedulerCore::new(confirm, Box::new(NoHistory));
         peer(&mut core, BOB, 30);
         handled(&mut core, found(&(0..30).collect::<Vec<_>>()));
         for lease in 1..=30 {
@@ -364,11 +364,11 @@ fn only_the_first_failures_are_confirmed_unless_all_are_to_be() {
 
 #[test]
 fn a_peer_gets_no_more_while_its_first_failures_are_confirmed() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 3);
     join(&mut core, HERE, 3);
     handled(&mut core, found(&(0..60).collect::<Vec<_>>()));
-    let bobs = |core: &Core| -> Vec<u64> { core.leases.of(BOB).map(|(lease, _)| lease.0).collect() };
+    let bobs = |core: &SchedulerCore| -> Vec<u64> { core.leases.of(BOB).map(|(lease, _)| lease.0).collect() };
     for _ in 0..2 {
         let lease = bobs(&core)[0];
         handled(&mut core, ended(BOB, lease, Outcome::Fail));
@@ -387,7 +387,7 @@ fn a_peer_gets_no_more_while_its_first_failures_are_confirmed() {
 
 #[test]
 fn a_peer_that_differs_three_times_gets_no_more() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 4);
     handled(&mut core, found(&[1, 2, 3, 4]));
     for lease in 1..=4 {
@@ -415,7 +415,7 @@ fn a_peer_that_differs_three_times_gets_no_more() {
 
 #[test]
 fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 3);
     handled(&mut core, found(&[1, 2, 3, 4]));
     handled(&mut core, Input::AllFound);
@@ -434,7 +434,7 @@ fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
 
 #[test]
 fn a_test_that_this_machine_cannot_run_fails_with_the_reason() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     join(&mut core, HERE, 1);
     handled(&mut core, found(&[2]));
     let effects = handled(&mut core, unable(HERE, 1));

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::run::scheduler::constraint::Constraint;
 use crate::run::scheduler::executor::Executor;
 use crate::run::scheduler::length::Length;
@@ -12,7 +12,7 @@ const WORTHWHILE: f64 = 1.0;
 /// The job slots that a peer is assumed to have until one has joined.
 const ASSUMED_SLOTS: f64 = 16.0;
 
-impl Core {
+impl SchedulerCore {
     /// Returns how many peers, besides those that have joined, the tests without a verdict would keep busy. Looks at all
     /// leases, so it is not for every input. `None` if the run is ending.
     pub fn peers_wanted(&self, now: Instant) -> Option<usize> {

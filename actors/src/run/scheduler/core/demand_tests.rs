@@ -4,8 +4,8 @@ use super::*;
 
 const PEER: ExecutorId = ExecutorId(1);
 
-fn with_tests(ids: std::ops::Range<u64>) -> Core {
-    let mut core = Core::default();
+fn with_tests(ids: std::ops::Range<u64>) -> SchedulerCore {
+    let mut core = SchedulerCore::default();
     handled(&mut core, found(&ids.collect::<Vec<_>>()));
     handled(&mut core, Input::AllFound);
     core
@@ -17,7 +17,7 @@ fn the_time_left_is_that_of_the_tests_that_have_not_started() {
     let mut core = with_tests(0..50);
     core.typical.add(0.1);
     peer(&mut core, PEER, 3 * 2);
-    let tenths = |core: &Core| (core.time_left(now).unwrap().as_secs_f64() * 10.0).round();
+    let tenths = |core: &SchedulerCore| (core.time_left(now).unwrap().as_secs_f64() * 10.0).round();
     assert_eq!(tenths(&core), 25.0);
     (1..=2).for_each(|lease| drop(handled(&mut core, started(PEER, lease))));
     assert_eq!(tenths(&core), 24.0);

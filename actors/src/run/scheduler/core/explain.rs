@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use flotilla_messages::{Placement, Why};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::LeaseId;
 use crate::run::scheduler::table::Index;
 
-impl Core {
+impl SchedulerCore {
     /// Records the placement of a new lease.
     pub(super) fn placed(&mut self, lease: LeaseId, why: Why) {
         let Some(leased) = self.leases.get(lease) else { return };

@@ -30,7 +30,7 @@ impl History for Numbers {
 }
 
 struct Bench {
-    core: Core,
+    core: SchedulerCore,
     now: Instant,
     leases: Vec<(ExecutorId, Lease)>,
     placed: Vec<Placement>,
@@ -39,7 +39,7 @@ struct Bench {
 
 impl Bench {
     fn new() -> Self {
-        let core = Core::new(ConfirmFailures::Auto, Box::new(Numbers));
+        let core = SchedulerCore::new(ConfirmFailures::Auto, Box::new(Numbers));
         Self { core, now: Instant::now(), leases: Vec::new(), placed: Vec::new(), effects: Vec::new() }
     }
 

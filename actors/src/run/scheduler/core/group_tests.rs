@@ -12,7 +12,7 @@ fn grouped(ids: &[u64]) -> Input {
     Input::Found(ids.iter().map(entry).collect())
 }
 
-fn at(core: &mut Core, begun: Instant, seconds: u64, input: Input) -> Vec<Effect> {
+fn at(core: &mut SchedulerCore, begun: Instant, seconds: u64, input: Input) -> Vec<Effect> {
     let mut effects = Vec::new();
     core.handle(begun + Duration::from_secs(seconds), input, &mut effects);
     effects
@@ -25,7 +25,7 @@ fn given_back(executor: ExecutorId, lease: u64) -> Input {
 
 #[test]
 fn others_run_while_a_test_waits_for_its_group() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     handled(&mut core, grouped(&[1, 2, 3]));
     handled(&mut core, found(&[4, 5, 6]));
     assert_eq!(leases(&join(&mut core, HERE, 3)), [(1, 1, 1), (2, 4, 1), (3, 5, 1)]);
@@ -38,7 +38,7 @@ fn others_run_while_a_test_waits_for_its_group() {
 
 #[test]
 fn a_test_that_waits_at_a_busy_executor_moves_once_it_was_given_back() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     let begun = Instant::now();
     at(
         &mut core,
@@ -62,7 +62,7 @@ fn a_test_that_waits_at_a_busy_executor_moves_once_it_was_given_back() {
 
 #[test]
 fn a_peer_that_does_not_end_a_late_test_is_given_up() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     let begun = Instant::now();
     at(
         &mut core,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::{Place, Why};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::LeaseId;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::table::Index;
@@ -13,7 +13,7 @@ use crate::run::scheduler::table::Index;
 /// A peer that has not given back a test for this long is given up: the group would wait for ever.
 const HAND_BACK: Duration = Duration::from_secs(15);
 
-impl Core {
+impl SchedulerCore {
     /// Withdraws the lease of a test, which the caller has to queue. Returns `None` if the lease was not live.
     pub(super) fn hand_back(&mut self, lease: LeaseId, why: impl FnOnce(Place) -> Why) -> Option<Index> {
         let leased = self.leases.get(lease)?;

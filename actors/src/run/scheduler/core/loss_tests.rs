@@ -8,7 +8,7 @@ use crate::run::scheduler::Candidates;
 
 /// A run whose peers start every test at once. This machine has no credit at first.
 struct Room {
-    core: Core,
+    core: SchedulerCore,
     now: Instant,
     last: u32,
     running: BTreeMap<ExecutorId, Vec<Lease>>,

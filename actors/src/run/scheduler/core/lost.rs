@@ -5,7 +5,7 @@ use std::time::Instant;
 use flotilla_messages::port::work::DRAINED;
 use flotilla_messages::{InfraError, Place, Why};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::{Death, ExecutorId};
 use crate::run::aggregator::AggregatorMsg;
 use crate::run::scheduler::effect::Effect;
@@ -15,7 +15,7 @@ use crate::run::scheduler::leases::Leased;
 use crate::run::scheduler::strikes::Incident;
 use crate::run::scheduler::table::Index;
 
-impl Core {
+impl SchedulerCore {
     /// Removes an executor. Returns it, and its live leases, oldest first; a flag is true if the lease's test now has
     /// no live lease.
     pub(super) fn remove(&mut self, executor: ExecutorId) -> (Option<Executor>, Vec<(Leased, bool)>) {

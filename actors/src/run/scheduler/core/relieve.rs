@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use flotilla_messages::Why;
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::{ExecutorId, LeaseId};
 use crate::run::scheduler::executor::Executor;
 use crate::run::scheduler::explanations::taken_back;
@@ -25,15 +25,15 @@ const LATE_UNMEASURED: f64 = 10.0;
 /// Factor on these limits for each further copy of the test that is leased.
 const PATIENCE_GROWTH: f64 = 4.0;
 /// Maximum number of live leases of one test. This machine may run one more, so that the run ends whatever peers do.
-const MOST_COPIES: usize = 3;
+const MAX_COPIES: usize = 3;
 
 /// The most tests that one sweep moves, and the most that it copies, so that no input takes long.
-const MOST_PER_SWEEP: u64 = 2048;
+const MAX_PER_SWEEP: u64 = 2048;
 
 /// The seconds that an idle executor needs for a typical test, and its number.
 type Idle = (f64, ExecutorId);
 
-impl Core {
+impl SchedulerCore {
     /// Finds work for idle executors. Leases after `last_sent` are not sent yet, and stay. `look_for_late`: time has
     /// passed or an executor is suspected, so late tests are copied too.
     pub(super) fn relieve(&mut self, now: Instant, last_sent: LeaseId, look_for_late: bool) {
@@ -76,7 +76,7 @@ impl Core {
                 let (Some(lease), Some(busy)) = (leases.pop(), self.executors.get(victim)) else { continue };
                 let ends_there = f64::from_bits(wait) + busy.slots() as f64 / busy.rate(now, typical);
                 // The remaining thieves are slower still.
-                if length > ends_there || self.leases.last().0 - before >= MOST_PER_SWEEP {
+                if length > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
                     return;
                 }
                 self.move_to(now, thief, lease);
@@ -126,7 +126,7 @@ impl Core {
             {
                 still_idle = rest;
             }
-            if self.leases.last().0 - before >= MOST_PER_SWEEP {
+            if self.leases.last().0 - before >= MAX_PER_SWEEP {
                 return;
             }
             let Some(leased) = self.leases.get(lease) else { continue };
@@ -188,7 +188,7 @@ impl Core {
             |id| copies.iter().any(|&copy| self.leases.get(copy).is_some_and(|leased| leased.executor == id));
         let may = |&id: &ExecutorId| {
             let Some(executor) = self.executors.get(id) else { return false };
-            let few = copies.len() < MOST_COPIES || executor.is_local();
+            let few = copies.len() < MAX_COPIES || executor.is_local();
             few && !has_it(id) && executor.is_idle() && self.may_run(id, index)
         };
         idle.iter().map(|&(_, id)| id).find(may)

@@ -16,14 +16,14 @@ use std::time::Instant;
 
 use flotilla_messages::{Place, Why};
 
-use super::{Core, alone};
+use super::{SchedulerCore, alone};
 use crate::execution::executor::ExecutorId;
 use crate::run::aggregator::{AggregatorMsg, Attempt};
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::reruns::{Failing, NextAttempt};
 use crate::run::scheduler::table::Index;
 
-impl Core {
+impl SchedulerCore {
     /// Handles an attempt that counts: the test either runs again or gets this as its verdict.
     pub(super) fn count_attempt(
         &mut self,

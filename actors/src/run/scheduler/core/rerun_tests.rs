@@ -17,7 +17,7 @@ const ALICE: ExecutorId = ExecutorId(1);
 const BOB: ExecutorId = ExecutorId(2);
 
 struct World {
-    core: Core,
+    core: SchedulerCore,
     /// The number of reruns that the tests have themselves.
     retries: Option<u32>,
     effects: Vec<Effect>,
@@ -25,7 +25,7 @@ struct World {
 
 impl World {
     fn new(reruns: Reruns, confirm: ConfirmFailures) -> Self {
-        let core = Core::new(confirm, Box::new(NoHistory)).with_reruns(reruns);
+        let core = SchedulerCore::new(confirm, Box::new(NoHistory)).with_reruns(reruns);
         Self { core, retries: None, effects: Vec::new() }
     }
 

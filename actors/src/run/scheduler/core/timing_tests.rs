@@ -3,15 +3,15 @@
 use super::*;
 
 /// Handles an input this many milliseconds after `begun`.
-fn at(core: &mut Core, begun: Instant, millis: u64, input: Input) -> Vec<Effect> {
+fn at(core: &mut SchedulerCore, begun: Instant, millis: u64, input: Input) -> Vec<Effect> {
     let mut effects = Vec::new();
     core.handle(begun + Duration::from_millis(millis), input, &mut effects);
     effects
 }
 
 /// Returns a core with two tests: the peer has run one and has started the other, and this machine is idle.
-fn one_runs_on_a_peer(begun: Instant) -> Core {
-    let mut core = Core::default();
+fn one_runs_on_a_peer(begun: Instant) -> SchedulerCore {
+    let mut core = SchedulerCore::default();
     let place = Place::Peer("peer7".into());
     at(&mut core, begun, 0, Input::Joined { executor: BOB, place, credit: 3, max_heavy: 1 });
     at(&mut core, begun, 0, found(&[1, 2]));
@@ -57,7 +57,7 @@ fn a_failure_of_a_doubled_test_on_a_peer_waits_for_the_double_here() {
 #[test]
 fn a_suspected_executor_keeps_what_runs_and_gets_nothing_until_it_is_back() {
     let begun = Instant::now();
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 2);
     handled(&mut core, found(&[1, 2, 3]));
     handled(&mut core, Input::AllFound);
@@ -89,7 +89,7 @@ fn few_tests_are_shared_and_many_come_in_batches() {
         };
         effects.iter().filter_map(of).collect()
     };
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, ExecutorId(1), 9);
     peer(&mut core, ExecutorId(2), 9);
     assert_eq!(given(&handled(&mut core, found(&[1, 2, 3, 4, 5, 6, 7, 8]))), [(1, 4), (2, 4)]);
@@ -102,7 +102,7 @@ fn few_tests_are_shared_and_many_come_in_batches() {
 
 #[test]
 fn leases_beyond_a_lowered_credit_go_back() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 4);
     handled(&mut core, found(&[1, 2, 3, 4]));
     for lease in [1, 2] {
@@ -116,7 +116,7 @@ fn leases_beyond_a_lowered_credit_go_back() {
 
 #[test]
 fn tests_that_had_not_started_on_two_lost_peers_are_not_crashes() {
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     handled(&mut core, found(&[1, 2]));
     handled(&mut core, Input::AllFound);
     for round in 1..=3 {
@@ -136,7 +136,7 @@ fn tests_that_had_not_started_on_two_lost_peers_are_not_crashes() {
 #[test]
 fn peers_that_do_not_answer_do_not_hold_up_a_stop() {
     let begun = Instant::now();
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 1);
     handled(&mut core, found(&[1]));
     at(&mut core, begun, 0, Input::Stop { reason: None, kill: false });
@@ -165,7 +165,7 @@ fn a_copy_that_cannot_run_here_leaves_the_one_that_runs() {
 #[test]
 fn tests_beyond_the_reported_slots_of_a_peer_are_taken_over() {
     let begun = Instant::now();
-    let mut core = Core::default();
+    let mut core = SchedulerCore::default();
     peer(&mut core, BOB, 9);
     at(&mut core, begun, 0, found(&[1, 2, 3]));
     at(&mut core, begun, 0, started(BOB, 1));

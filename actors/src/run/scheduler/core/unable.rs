@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use flotilla_messages::{Place, Why};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::ExecutorId;
 use crate::run::scheduler::effect::Effect;
 use crate::run::scheduler::leases::Leased;
@@ -14,11 +14,11 @@ use crate::run::scheduler::unrun_verdicts::Unrun;
 
 /// A peer that answers this many consecutive leases with
 /// [`LeaseResult::Unable`](crate::execution::executor::LeaseResult::Unable) gets no more tests.
-const MOST_UNABLE: u32 = 3;
+const MAX_UNABLE: u32 = 3;
 /// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
-const MOST_UNSENT: usize = 1000;
+const MAX_UNSENT: usize = 1000;
 
-impl Core {
+impl SchedulerCore {
     /// Handles a test that an executor cannot run. If this machine cannot run it, the test fails, as it would without
     /// peers.
     pub(super) fn was_unable(
@@ -40,7 +40,7 @@ impl Core {
         };
         let Some(executor) = self.executors.get_mut(leased.executor) else { return };
         executor.unable += 1;
-        let worn_out = executor.unable >= MOST_UNABLE;
+        let worn_out = executor.unable >= MAX_UNABLE;
         self.leave_to_others(leased, alone, &peer, &reason);
         if worn_out {
             self.quarantine(peer, &reason, effects);
@@ -59,10 +59,10 @@ impl Core {
             return self.was_unable(leased, alone, reason.to_owned(), effects);
         };
         self.leave_to_others(leased, alone, &peer, reason);
-        if self.refusals.waiting() > MOST_UNSENT {
+        if self.refusals.waiting() > MAX_UNSENT {
             self.quarantine(
                 peer,
-                &format!("more than {MOST_UNSENT} tests need files that it lacks: {reason}"),
+                &format!("more than {MAX_UNSENT} tests need files that it lacks: {reason}"),
                 effects,
             );
         }

@@ -8,14 +8,14 @@ use std::time::Instant;
 
 use flotilla_messages::{Outcome, Place, Times};
 
-use super::Core;
+use super::SchedulerCore;
 use crate::execution::executor::{Failed, LeaseResult};
 use crate::run::aggregator::Attempt;
 use crate::run::scheduler::effect::{CaseRead, Effect};
 use crate::run::scheduler::table::Index;
 use crate::run::scheduler::unrun_verdicts::Unrun;
 
-impl Core {
+impl SchedulerCore {
     /// Ends this test without a result from an executor. The verdict follows once the test case was read.
     pub(super) fn fails_unrun(&mut self, index: Index, unrun: Unrun, effects: &mut Vec<Effect>) {
         if self.take_verdict(index) {

@@ -14,7 +14,7 @@ use crate::run::scheduler::{FailureLimit, Input};
 const HERE: ExecutorId = ExecutorId(0);
 
 struct World {
-    core: Core,
+    core: SchedulerCore,
     begun: Instant,
 }
 
@@ -22,7 +22,7 @@ impl World {
     /// Creates a run of this many tests, one at a time, on this machine. `limit`: the failure limit; 0: none.
     fn new(tests: u64, limit: u64) -> Self {
         let limit = FailureLimit { failures: NonZeroU64::new(limit), flaky_counts: false, local_jobs: None };
-        let mut world = Self { core: Core::default().with_limit(limit), begun: Instant::now() };
+        let mut world = Self { core: SchedulerCore::default().with_limit(limit), begun: Instant::now() };
         let entry = |id| Entry {
             id: CaseId(id),
             slow: false,

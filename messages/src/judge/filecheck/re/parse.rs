@@ -6,10 +6,10 @@ use super::reader::{Flags, Parser, PatternError, Token, malformed};
 use super::tree::{At, Manner, Node};
 
 /// The maximum number of characters in a pattern, including the values of variables.
-const MOST_CHARS: usize = 1 << 18;
+const MAX_CHARS: usize = 1 << 18;
 
 /// The maximum nesting depth of groups. Python's own limit is a few hundred.
-const MOST_NESTED: usize = 200;
+const MAX_NESTED: usize = 200;
 
 /// Python's MAXREPEAT: repeat counts must be lower.
 const MAX_REPEAT: u64 = u32::MAX as u64;
@@ -34,7 +34,7 @@ pub(super) fn parse(pattern: &str) -> Result<Parsed, PatternError> {
             c => Token::Char(c),
         });
     }
-    if tokens.len() > MOST_CHARS {
+    if tokens.len() > MAX_CHARS {
         return Err(PatternError::Unsupported("a pattern of more than 262,144 characters"));
     }
     let mut parser = Parser::new(tokens);
@@ -68,7 +68,7 @@ impl Parser {
     }
 
     fn alternatives(&mut self, mut flags: Flags, nested: usize) -> Result<Node, PatternError> {
-        if nested > MOST_NESTED {
+        if nested > MAX_NESTED {
             return Err(PatternError::Unsupported("a pattern with groups nested deeper than 200"));
         }
         let mut items = Vec::new();
@@ -309,7 +309,7 @@ impl Parser {
     }
 
     fn condition(&mut self, flags: Flags, nested: usize) -> Result<Node, PatternError> {
-        if nested >= MOST_NESTED {
+        if nested >= MAX_NESTED {
             return Err(PatternError::Unsupported("a pattern with groups nested deeper than 200"));
         }
         let name = self.until(')')?;
